@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::FieldRef;
-use datafusion::common::{DFSchemaRef, internal_err};
+use arrow::datatypes::{FieldRef, IntervalMonthDayNano, SchemaRef};
+use datafusion::common::{DFSchemaRef, ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment};
-use datafusion::logical_expr::{Aggregate, Expr};
-use datafusion::physical_expr::expressions::Column;
+use datafusion::logical_expr::{Aggregate, Expr, Operator};
+use datafusion::physical_expr::expressions::{Column, binary, lit};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use rainstorm_engine::function::aggregate_name;
 use rainstorm_engine::graph::{
@@ -133,10 +133,7 @@ impl Lowering<'_> {
         }
         let window = match window {
             None => None,
-            Some(window) => {
-                let keep = |index| layout.keep(index, &schema);
-                Some(self.window_spec(window, &input, known, keep)?)
-            }
+            Some(window) => Some(window_spec(window, &input, known, &mut layout, &schema)?),
         };
         // Without columns there would be nothing to count.
         if layout.outputs.is_empty() && !schema.fields().is_empty() {
@@ -149,28 +146,6 @@ impl Lowering<'_> {
         let calls = calls.into_iter().map(|call| moved(call, &layout)).collect::<Result<_>>()?;
         input.nodes = input.project(&mut self.flow, &layout.outputs);
         Ok(Prepared { input, keys, calls, window })
-    }
-
-    fn window_spec(
-        &self,
-        group: &GroupWindow,
-        input: &Relation,
-        known: &Properties,
-        mut keep: impl FnMut(usize) -> usize,
-    ) -> Result<WindowSpec> {
-        if let Some(pending) = input.pending {
-            return Ok(pending.spec(pending.time.map(keep)));
-        }
-        let find = |part| input.node_column(known.window_column(part, group.window)?);
-        match (find(WindowPart::Start), find(WindowPart::End)) {
-            (Some(start), Some(end)) => {
-                Ok(WindowSpec::Attached { start: keep(start), end: keep(end) })
-            }
-            _ => self.unsupported(
-                "GROUP BY one end of a window that is already assigned",
-                "group by window_start and window_end",
-            ),
-        }
     }
 
     fn call(
@@ -316,4 +291,39 @@ fn moved(call: AggregateCall, layout: &Layout) -> Result<AggregateCall> {
             .collect::<Result<_>>()?,
         ..call
     })
+}
+
+/// Lays out what tells of each row its window.
+fn window_spec(
+    group: &GroupWindow,
+    input: &Relation,
+    known: &Properties,
+    layout: &mut Layout,
+    schema: &SchemaRef,
+) -> Result<WindowSpec> {
+    if let Some(pending) = input.pending {
+        return Ok(pending.spec(pending.time.map(|time| layout.keep(time, schema))));
+    }
+    let find = |part| {
+        let column = known.window_column(part, group.window)?;
+        Some((part, input.node_column(column)?))
+    };
+    let Some(named) = WindowPart::ALL.into_iter().find_map(find) else {
+        return internal_err!("a window of which no column is left");
+    };
+    let mut place = |part| match (find(part), group.window.kind.length_ms()) {
+        (Some((_, column)), _) => Ok(layout.keep(column, schema)),
+        (None, Some(length_ms)) => {
+            let (of, column) = named;
+            let distance_ms = part.after_start_ms(length_ms) - of.after_start_ms(length_ms);
+            let distance = IntervalMonthDayNano::new(0, 0, distance_ms * 1_000_000);
+            let distance = ScalarValue::IntervalMonthDayNano(Some(distance));
+            let column = Column::new(schema.field(column).name(), column);
+            let end = binary(Arc::new(column), Operator::Plus, lit(distance), schema)?;
+            let field = field_of("end of window", &end, schema)?;
+            Ok(layout.add(&end, &field))
+        }
+        (None, None) => internal_err!("a window of any length of which one end is not known"),
+    };
+    Ok(WindowSpec::Attached { start: place(WindowPart::Start)?, end: place(WindowPart::End)? })
 }

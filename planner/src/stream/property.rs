@@ -11,6 +11,15 @@ pub(crate) enum WindowPart {
 }
 
 impl WindowPart {
+    /// Returns how long after the start of a window of this length it is.
+    pub(crate) fn after_start_ms(self, length_ms: i64) -> i64 {
+        match self {
+            Self::Start => 0,
+            Self::End => length_ms,
+            Self::Time => length_ms - 1,
+        }
+    }
+
     /// The parts in the order in which windows add their columns.
     pub(crate) const ALL: [Self; 3] = [Self::Start, Self::End, Self::Time];
 }
@@ -43,7 +52,17 @@ pub(crate) struct WindowKind {
 impl WindowKind {
     /// Tells whether start, end or time alone says which window it is.
     pub(crate) fn one_part_names_it(self) -> bool {
-        !matches!(self.window, Cut::Even(Window::Cumulate { .. }) | Cut::Session { .. })
+        self.length_ms().is_some()
+    }
+
+    /// Returns how long each window is, `None` where they differ.
+    pub(crate) fn length_ms(self) -> Option<i64> {
+        match self.window {
+            Cut::Even(Window::Tumble { size_ms, .. } | Window::Hop { size_ms, .. }) => {
+                Some(size_ms)
+            }
+            Cut::Even(Window::Cumulate { .. }) | Cut::Session { .. } => None,
+        }
     }
 }
 
