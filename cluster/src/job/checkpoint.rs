@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rainstorm_engine::connector::Committable;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::time::Instant;
-use rainstorm_engine::{Attempt, Epoch, Generation, OperatorId};
+use rainstorm_engine::{Attempt, Epoch, Generation};
 
 use super::manifest::{Ancestor, CheckpointRef, FORMAT, Manifest, OperatorKey, SourceState};
 use super::message::{Kept, WorkerId, WorkerSnapshot};
@@ -61,10 +60,10 @@ impl Pending {
         self.missing.is_empty()
     }
 
-    /// Puts the workers' answers together, with what is left over of checkpoints that were given up.
+    /// Puts the workers' answers together, without the committables that checkpoint `committed` covers.
     pub(crate) fn complete(
         &mut self,
-        left_over: &mut LeftOver,
+        committed: Epoch,
         graph: &JobGraph,
         generation: Generation,
         attempt: Attempt,
@@ -76,7 +75,7 @@ impl Pending {
                 (OperatorKey(source.id), state)
             })
             .collect();
-        let mut sinks = std::mem::take(left_over).committables;
+        let mut sinks: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let mut state = Vec::new();
         for snapshot in std::mem::take(&mut self.snapshots).into_values() {
             state.extend(snapshot.state);
@@ -85,7 +84,10 @@ impl Pending {
                     known.splits.extend(splits);
                 }
             }
-            add(&mut sinks, snapshot.committables);
+            for (sink, committables) in snapshot.committables {
+                let new = committables.into_iter().filter(|(epoch, _)| *epoch > committed);
+                sinks.entry(OperatorKey(sink)).or_default().extend(new.map(|(_, made)| made.0));
+            }
         }
         for source in sources.values_mut() {
             source.splits.sort_by(|a, b| a.split.id.cmp(&b.split.id));
@@ -113,47 +115,5 @@ impl Pending {
         });
         self.manifest = Some(Arc::clone(&manifest));
         manifest
-    }
-}
-
-/// What sinks made ready, as a manifest has it.
-type Committables = BTreeMap<OperatorKey, Vec<String>>;
-
-fn add(all: &mut Committables, made_ready: BTreeMap<OperatorId, Vec<Committable>>) {
-    for (sink, committables) in made_ready {
-        let texts = committables.into_iter().map(|committable| committable.0);
-        all.entry(OperatorKey(sink)).or_default().extend(texts);
-    }
-}
-
-/// What sinks made ready for checkpoints of an attempt that were given up. It belongs to the next one.
-#[derive(Debug, Default)]
-pub(crate) struct LeftOver {
-    committables: Committables,
-    /// The workers that have not answered for such a checkpoint. They do so before they answer for a
-    /// later one.
-    missing: BTreeMap<Epoch, BTreeSet<WorkerId>>,
-}
-
-impl LeftOver {
-    /// Takes what there is of a checkpoint that is given up.
-    pub(crate) fn give_up(&mut self, pending: Pending) {
-        for snapshot in pending.snapshots.into_values() {
-            add(&mut self.committables, snapshot.committables);
-        }
-        if let Some(manifest) = pending.manifest {
-            for (sink, committables) in &manifest.sinks {
-                self.committables.entry(*sink).or_default().extend(committables.iter().cloned());
-            }
-        }
-        self.missing.insert(pending.epoch, pending.missing);
-    }
-
-    /// Takes a worker's answer that comes after the checkpoint was given up.
-    pub(crate) fn answered(&mut self, worker: &WorkerId, epoch: Epoch, snapshot: WorkerSnapshot) {
-        let missing = self.missing.get_mut(&epoch);
-        if missing.is_some_and(|missing| missing.remove(worker)) {
-            add(&mut self.committables, snapshot.committables);
-        }
     }
 }

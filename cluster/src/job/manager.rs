@@ -13,11 +13,11 @@ use rainstorm_engine::task::TaskId;
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
 
-use super::checkpoint::{LeftOver, Pending};
+use super::checkpoint::Pending;
 use super::manifest::{Ancestor, Manifest};
 use super::message::{
     Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph, Prepared,
-    WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
+    Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
 use super::restart::Restarts;
 use super::{placement, restore};
@@ -68,8 +68,8 @@ pub struct JobManager {
     /// The effect on the store whose answer is awaited.
     storing: Option<Storing>,
     checkpoint: Option<Pending>,
-    /// What sinks made ready for checkpoints that were given up.
-    left_over: LeftOver,
+    /// The newest checkpoint that `head` names.
+    committed: Epoch,
     /// How many checkpoints were given up since the last that was committed.
     failed_checkpoints: u32,
     /// A checkpoint of which nobody knows whether `head` names it.
@@ -146,7 +146,7 @@ impl JobManager {
             ended: BTreeSet::new(),
             storing: Some(Storing::Preparing),
             checkpoint: None,
-            left_over: LeftOver::default(),
+            committed: Epoch(0),
             failed_checkpoints: 0,
             unsettled: None,
             last_triggered_at: now,
@@ -264,6 +264,7 @@ impl JobManager {
         }
         self.generation = prepared.generation;
         self.next_epoch = prepared.next_epoch;
+        self.committed = Epoch(prepared.next_epoch.0.saturating_sub(1));
         if let Some(manifest) = &prepared.restored {
             self.ancestors = manifest.ancestors_of_next();
         }

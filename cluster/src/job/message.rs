@@ -161,6 +161,15 @@ impl From<Error> for Failure {
     }
 }
 
+/// What workers are told when a checkpoint begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Trigger {
+    /// The checkpoint.
+    pub epoch: Epoch,
+    /// The newest one that `head` names: workers need not keep the committables that it covers.
+    pub committed: Epoch,
+}
+
 /// What one worker hands in for a checkpoint, on behalf of all its tasks of the job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WorkerSnapshot {
@@ -168,8 +177,9 @@ pub struct WorkerSnapshot {
     pub state: Option<StatePlace>,
     /// By source: all its splits, finished ones too.
     pub splits: BTreeMap<OperatorId, Vec<SplitState>>,
-    /// By sink: what its writers made ready since the last snapshot.
-    pub committables: BTreeMap<OperatorId, Vec<Committable>>,
+    /// By sink: what its writers made ready and the worker does not know to be committed, each with the
+    /// first checkpoint that covers it.
+    pub committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
     /// What its tasks had counted since the attempt began.
     pub counts: Counts,
     /// Why the state could not be stored.
@@ -270,7 +280,7 @@ pub enum Effect {
     /// Let a worker's tasks run; all have been set up. Answer: `Failed` where that fails.
     Start(WorkerId, Generation, Attempt),
     /// Have a worker's sources send a barrier. Answer: `Snapshot` or `Failed`.
-    TriggerCheckpoint(WorkerId, Generation, Attempt, Epoch),
+    TriggerCheckpoint(WorkerId, Generation, Attempt, Trigger),
     /// Have a worker's sources of these stages end where they are. Answer: `Finished` of each, or
     /// `Failed`.
     EndSources(WorkerId, Generation, Attempt, BTreeSet<StageId>),

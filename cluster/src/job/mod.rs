@@ -35,6 +35,6 @@ pub use manager::JobManager;
 pub use manifest::{Ancestor, CheckpointRef, Head, Manifest, OperatorKey, SourceState, StatePlace};
 pub use message::{
     Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph, Prepared,
-    RestorePoint, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
+    RestorePoint, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
 pub use store::{CheckpointStore, HeldHead};

@@ -126,7 +126,9 @@ fn a_limit_that_is_satisfied_ends_the_sources_and_then_the_job() {
             case.says(WorkerMessage::Finished(TaskId { stage: stage.id, subtask }));
         }
     }
-    let is_last = |effect: &Effect| matches!(effect, Effect::TriggerCheckpoint(.., Epoch(1)));
+    let is_last = |effect: &Effect| {
+        matches!(effect, Effect::TriggerCheckpoint(.., Trigger { epoch: Epoch(1), .. }))
+    };
     assert_eq!(case.effects.iter().filter(|effect| is_last(effect)).count(), 2);
     case.both_say(&WorkerMessage::Snapshot(Epoch(1), Box::default()));
     case.take(Message::ManifestWritten);

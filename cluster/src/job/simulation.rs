@@ -62,6 +62,8 @@ struct Tasks {
     finished: BTreeSet<TaskId>,
     /// Split and rows that are staged but not in a snapshot.
     staged: Vec<String>,
+    /// Those that are in one, and not known to be committed.
+    ready: Vec<(Epoch, Committable)>,
 }
 
 struct Simulation {
@@ -276,8 +278,8 @@ impl Simulation {
                     self.after("", What::Advance(worker, generation));
                 }
             }
-            Effect::TriggerCheckpoint(worker, generation, attempt, epoch) => {
-                self.snapshot(&worker, (generation, attempt), epoch);
+            Effect::TriggerCheckpoint(worker, generation, attempt, trigger) => {
+                self.snapshot(&worker, (generation, attempt), trigger);
             }
             Effect::Stop(worker, generation, attempt) => {
                 if let Some(tasks) = self.workers.get_mut(&worker)
@@ -291,18 +293,21 @@ impl Simulation {
         }
     }
 
-    fn snapshot(&mut self, worker: &WorkerId, attempt: (Generation, Attempt), epoch: Epoch) {
+    fn snapshot(&mut self, worker: &WorkerId, attempt: (Generation, Attempt), trigger: Trigger) {
+        let Trigger { epoch, committed } = trigger;
         let fails = self.fault();
         let Some(tasks) = self.workers.get_mut(worker) else { return };
         if tasks.attempt != Some(attempt) {
             return;
         }
-        let staged = std::mem::take(&mut tasks.staged).into_iter().map(Committable).collect();
+        // A barrier may be here before the word of what is committed.
+        tasks.ready.retain(|(epoch, _)| *epoch > committed || self.now % 3 == 0);
+        tasks.ready.extend(tasks.staged.drain(..).map(|row| (epoch, Committable(row))));
         let splits = tasks.splits.values().flatten().cloned().collect();
         let snapshot = WorkerSnapshot {
             state: None,
             splits: [(SOURCE, splits)].into(),
-            committables: [(SINK, staged)].into(),
+            committables: [(SINK, tasks.ready.clone())].into(),
             counts: Counts::default(),
             failure: fails.then(|| Failure::new(ErrorKind::Retry, "no space left")),
         };

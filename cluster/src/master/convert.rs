@@ -88,8 +88,9 @@ fn snapshot(report: SnapshotReport) -> Result<WorkerSnapshot, Status> {
             .collect(),
         committables: sinks
             .map(|sink| {
-                let made_ready = sink.committables.into_iter().map(Committable).collect();
-                (OperatorId(sink.operator_id), made_ready)
+                let made_ready = sink.committables.into_iter();
+                let made_ready = made_ready.map(|made| (Epoch(made.epoch), Committable(made.text)));
+                (OperatorId(sink.operator_id), made_ready.collect())
             })
             .collect(),
         counts: counts(&report.progress.unwrap_or_default()),

@@ -189,9 +189,9 @@ impl Driver {
                 Effect::Prepare => self.prepare(),
                 Effect::Deploy(worker, deployment) => self.deploy(worker, &deployment),
                 Effect::Start(worker, ..) => self.command(&worker, Command::Start),
-                Effect::TriggerCheckpoint(worker, _, _, epoch) => {
-                    self.job.checkpoint_triggered(epoch, self.shared.node.clock.now_ms());
-                    self.command(&worker, Command::Trigger(epoch));
+                Effect::TriggerCheckpoint(worker, _, _, trigger) => {
+                    self.job.checkpoint_triggered(trigger.epoch, self.shared.node.clock.now_ms());
+                    self.command(&worker, Command::Trigger(trigger));
                 }
                 Effect::EndSources(worker, _, _, stages) => {
                     self.command(&worker, Command::EndSources(stages));

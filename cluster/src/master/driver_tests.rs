@@ -103,7 +103,7 @@ impl Test {
 
     /// Has a worker answer a checkpoint.
     fn saves(&self, worker: &str, attempt: u32, epoch: u64) {
-        self.makes_ready(worker, attempt, epoch, "", None);
+        self.makes_ready(worker, attempt, epoch, &[], None);
     }
 
     /// Has a worker answer one with something that its sink has made ready, and why its state is not stored.
@@ -112,14 +112,15 @@ impl Test {
         worker: &str,
         attempt: u32,
         epoch: u64,
-        made: &str,
+        made: &[(u64, &str)],
         failure: Option<Failure>,
     ) {
         let split = Split { id: "s".into(), position: epoch.to_string() };
         let split = SplitState { split, watermark: i64::MIN, finished: false };
         let splits = BTreeMap::from([(SOURCE, vec![split])]);
-        let made = (!made.is_empty()).then(|| Committable(made.to_owned()));
-        let committables = BTreeMap::from([(SINK, made.into_iter().collect())]);
+        let made =
+            made.iter().map(|(epoch, made)| (Epoch(*epoch), Committable((*made).to_owned())));
+        let committables = BTreeMap::from([(SINK, made.collect())]);
         let snapshot =
             WorkerSnapshot { splits, committables, failure, ..WorkerSnapshot::default() };
         let snapshot = Box::new(snapshot);
@@ -205,32 +206,32 @@ async fn what_sinks_made_ready_is_lost_only_with_the_attempt_whose_rows_come_aga
     let failed = || Some(Failure::new(ErrorKind::Retry, "the disk is full"));
     let saved = async {
         one.asked("trigger 1").await;
-        test.makes_ready("one", 1, 1, "a", failed());
+        test.makes_ready("one", 1, 1, &[(1, "a")], failed());
         one.asked("trigger 2").await;
-        test.makes_ready("one", 1, 2, "b", None);
+        test.makes_ready("one", 1, 2, &[(1, "a"), (2, "b")], None);
     };
     let (saved, ()) = tokio::join!(test.job.save(), saved);
     saved.unwrap();
     assert_eq!(test.published().await, ["a", "b"], "of the checkpoint that failed, too");
 
-    // The master has something that no checkpoint names, and dies.
+    // The worker has something that no checkpoint names, and dies with its master.
     test.job.send(Message::Savepoint);
     one.asked("trigger 3").await;
-    test.makes_ready("one", 1, 3, "c", failed());
+    test.makes_ready("one", 1, 3, &[(3, "c")], failed());
     let next = Test::go_on("datagen", Arc::clone(&test.files), Some(RestorePoint::Latest)).await;
     let two = next.join("two").await;
     two.asked("start").await;
     assert_eq!(*two.positions.lock().unwrap(), ["2"], "the rows of c are read again");
     let saved = async {
         two.asked("trigger 3").await;
-        next.makes_ready("two", 1, 3, "c again", None);
+        next.makes_ready("two", 1, 3, &[(3, "c again")], None);
     };
     let (saved, ()) = tokio::join!(next.job.save(), saved);
     saved.unwrap();
     assert_eq!(next.published().await, ["c again"]);
     // The first master is not dead after all, but `head` is not what it has written.
     one.asked("trigger 4").await;
-    test.makes_ready("one", 1, 4, "d", None);
+    test.makes_ready("one", 1, 4, &[(3, "c"), (4, "d")], None);
     while test.job.state() == JobState::Running {
         tokio::task::yield_now().await;
     }

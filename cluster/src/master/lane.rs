@@ -1,10 +1,11 @@
 //! The commands for one worker about one job, performed in their order.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
+use rainstorm_engine::{Attempt, ErrorKind, Generation, StageId};
 use rainstorm_proto::worker::results_event::Event;
 use rainstorm_proto::worker::worker_client::WorkerClient;
 use rainstorm_proto::worker::{
@@ -18,8 +19,7 @@ use tonic::{Request, Status, Streaming};
 
 use super::job::Job;
 use crate::deadline::Connection;
-use crate::job::{Failure, Message, WorkerId, WorkerMessage};
-use std::sync::Arc;
+use crate::job::{Failure, Message, Trigger, WorkerId, WorkerMessage};
 
 /// How long a worker may take to answer a command.
 const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
@@ -33,7 +33,7 @@ pub(super) enum Command {
     /// With whether a subtask there sends rows to the client.
     Deploy(Box<DeployRequest>, bool),
     Start,
-    Trigger(Epoch),
+    Trigger(Trigger),
     EndSources(BTreeSet<StageId>),
     Stop,
     Release,
@@ -131,7 +131,7 @@ impl Lane {
                 }
             }
             Command::Start => self.start().await,
-            Command::Trigger(epoch) => self.trigger(epoch).await,
+            Command::Trigger(trigger) => self.trigger(trigger).await,
             Command::EndSources(stages) => self.end_sources(&stages).await,
             Command::Stop => {
                 // Whatever comes of it: a worker that does not answer is found dead.
@@ -163,9 +163,9 @@ impl Lane {
         self.client()?.start(timed(StartRequest { attempt })).await.map(drop)
     }
 
-    async fn trigger(&mut self, epoch: Epoch) -> Result<(), Status> {
+    async fn trigger(&mut self, Trigger { epoch, committed }: Trigger) -> Result<(), Status> {
         let attempt = Some(self.wire_attempt());
-        let request = TriggerCheckpointRequest { attempt, epoch: epoch.0 };
+        let request = TriggerCheckpointRequest { attempt, epoch: epoch.0, committed: committed.0 };
         self.client()?.trigger_checkpoint(timed(request)).await.map(drop)
     }
 

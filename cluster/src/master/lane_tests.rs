@@ -1,4 +1,4 @@
-use rainstorm_engine::JobId;
+use rainstorm_engine::{Epoch, JobId};
 
 use tonic::transport::Channel;
 
@@ -67,7 +67,13 @@ fn deploy(has_results: bool) -> Command {
 async fn commands_reach_the_worker_in_their_order() {
     let mut test = Test::start().await;
     let ends = Command::EndSources(BTreeSet::from([StageId(3), StageId(1)]));
-    test.tell([deploy(false), Command::Start, Command::Trigger(Epoch(7)), ends, Command::Stop]);
+    test.tell([
+        deploy(false),
+        Command::Start,
+        Command::Trigger(Trigger { epoch: Epoch(7), committed: Epoch(6) }),
+        ends,
+        Command::Stop,
+    ]);
     let asked = test.worker.asked("cancel").await;
     assert_eq!(asked, ["deploy 2", "start", "trigger 7", "end [1, 3]", "cancel"]);
     assert_eq!(test.said().await, WorkerMessage::Deployed);

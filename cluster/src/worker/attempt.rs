@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use object_store::path::Path;
+use rainstorm_engine::Error;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::task::{
     self, ChannelId, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
 };
-use rainstorm_engine::{Epoch, Error};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +24,7 @@ use super::deploy::{Deployment, Outgoing};
 use super::results::Item;
 use super::{AttemptId, Shared, reporter, span};
 use crate::exchange::{Encoder, send_channel};
+use crate::job::Trigger;
 
 /// How long tasks may take to stop on their own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,7 +36,7 @@ pub(super) enum News {
     /// Something other than a task has failed.
     Broken(Error),
     /// A checkpoint is wanted.
-    Trigger(Epoch),
+    Trigger(Trigger),
 }
 
 /// One attempt's tasks here, from their deployment until they have stopped.
@@ -215,13 +216,13 @@ impl Attempt {
     }
 
     /// Lets the sources here send a barrier.
-    pub(super) fn trigger(&self, epoch: Epoch) {
+    pub(super) fn trigger(&self, trigger: Trigger) {
         // First the reporter, which counts tasks that have finished as having passed it.
-        let _ = self.news.send(News::Trigger(epoch));
+        let _ = self.news.send(News::Trigger(trigger));
         for (task, commands) in &self.commands {
             if self.graph.stage(task.stage).source.is_some() {
                 // A task that has finished needs no barrier.
-                let _ = commands.send(TaskCommand::Checkpoint(epoch));
+                let _ = commands.send(TaskCommand::Checkpoint(trigger.epoch));
             }
         }
     }

@@ -121,7 +121,7 @@ impl Reporter {
 
     async fn handle(&mut self, news: News) -> Result<(), Over> {
         match news {
-            News::Trigger(epoch) => self.snapshots.trigger(epoch),
+            News::Trigger(trigger) => self.snapshots.trigger(trigger),
             News::Broken(error) => return self.fail(None, error).await,
             News::Task(task, TaskEvent::Snapshot { epoch, snapshot, committables }) => {
                 self.snapshots.snapshot(task, epoch, snapshot, committables);

@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 use super::attempt::Attempt;
 use super::{AttemptId, Worker, deploy, results, to_status};
 use crate::exchange::{Decoder, Replies, receive_channel};
+use crate::job::Trigger;
 
 /// Grants of credit that wait for the connection.
 const QUEUED_REPLIES: usize = 4;
@@ -67,7 +68,8 @@ impl worker_server::Worker for Worker {
     ) -> Result<Response<proto::TriggerCheckpointReply>, Status> {
         let request = request.into_inner();
         let id = AttemptId::from_wire(request.attempt.as_ref())?;
-        self.find(&id)?.trigger(Epoch(request.epoch));
+        let trigger = Trigger { epoch: Epoch(request.epoch), committed: Epoch(request.committed) };
+        self.find(&id)?.trigger(trigger);
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }
 

@@ -12,13 +12,14 @@ use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, OperatorId};
 
 use super::progress::counts_of_job;
+use crate::job::Trigger;
 
 /// What the tasks here keep at one checkpoint.
 #[derive(Debug, Default)]
 pub(super) struct Gathered {
     pub(super) tables: Vec<(OperatorId, StateTable)>,
     pub(super) splits: BTreeMap<OperatorId, Vec<SplitState>>,
-    pub(super) committables: BTreeMap<OperatorId, Vec<Committable>>,
+    pub(super) committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
     /// Keep the tables in the books of memory.
     pub(super) holds: Vec<Arc<Hold>>,
     /// What was counted by then.
@@ -43,8 +44,8 @@ struct Pending {
     taken: BTreeMap<Epoch, TaskSnapshot>,
     /// Stands for the snapshots of all later checkpoints.
     finished: Option<TaskSnapshot>,
-    /// What the sink made ready by the checkpoint with which it is reported; what came at the end
-    /// belongs to the next one, whichever that is.
+    /// What the sink made ready, with the first checkpoint that covers it. It stays until that or a later
+    /// one is committed: neither a checkpoint that fails nor a master that dies takes it along.
     committables: Vec<(Epoch, Committable)>,
 }
 
@@ -71,8 +72,11 @@ impl Snapshots {
     }
 
     /// Notes that a checkpoint is wanted: tasks that have finished need no barrier for it.
-    pub(super) fn trigger(&mut self, epoch: Epoch) {
-        self.triggered.insert(epoch);
+    pub(super) fn trigger(&mut self, trigger: Trigger) {
+        self.triggered.insert(trigger.epoch);
+        for pending in self.tasks.values_mut() {
+            pending.committables.retain(|(epoch, _)| *epoch > trigger.committed);
+        }
     }
 
     pub(super) fn snapshot(
@@ -100,8 +104,7 @@ impl Snapshots {
         pending.committables.extend(committables.into_iter().map(|made| (next, made)));
     }
 
-    /// Returns the next checkpoint that all tasks have passed, each once. What was made ready for
-    /// one that was left out comes with it.
+    /// Returns the next checkpoint that all tasks have passed, each once.
     pub(super) fn next_complete(&mut self) -> Option<(Epoch, Gathered)> {
         let epoch = self.complete_epoch()?;
         self.reported = epoch;
@@ -151,9 +154,7 @@ impl Pending {
         }
         if let Some(sink) = self.sink {
             let made = gathered.committables.entry(sink).or_default();
-            made.extend(
-                self.committables.extract_if(.., |(at, _)| *at <= epoch).map(|(_, made)| made),
-            );
+            made.extend(self.committables.iter().filter(|(at, _)| *at <= epoch).cloned());
         }
         Some(snapshot.counts)
     }
@@ -188,6 +189,11 @@ mod tests {
         Snapshots::new(&Arc::new(graph), [task(0), task(1)].into_iter())
     }
 
+    /// Asks for a checkpoint, after the one before it was committed.
+    fn trigger(snapshots: &mut Snapshots, epoch: u64) {
+        snapshots.trigger(Trigger { epoch: Epoch(epoch), committed: Epoch(epoch - 1) });
+    }
+
     fn pass(snapshots: &mut Snapshots, subtask: usize, epoch: u64, made: &str) {
         let made = vec![Committable(made.into())];
         snapshots.snapshot(task(subtask), Epoch(epoch), TaskSnapshot::default(), made);
@@ -201,7 +207,7 @@ mod tests {
     fn check(snapshots: &mut Snapshots, expected: Option<(u64, &[&str])>) {
         let complete = snapshots.next_complete().map(|(epoch, mut gathered)| {
             let made = gathered.committables.remove(&SINK).unwrap_or_default();
-            (epoch.0, made.into_iter().map(|made| made.0).collect::<Vec<_>>())
+            (epoch.0, made.into_iter().map(|(_, made)| made.0).collect::<Vec<_>>())
         });
         let expected = expected
             .map(|(epoch, made)| (epoch, made.iter().map(ToString::to_string).collect::<Vec<_>>()));
@@ -211,15 +217,16 @@ mod tests {
     #[test]
     fn a_checkpoint_is_complete_when_all_tasks_have_passed_it_and_reported_once() {
         let mut snapshots = two_tasks();
-        snapshots.trigger(Epoch(1));
+        trigger(&mut snapshots, 1);
         pass(&mut snapshots, 0, 1, "a1");
         check(&mut snapshots, None);
         pass(&mut snapshots, 0, 2, "a2");
         pass(&mut snapshots, 1, 1, "b1");
         check(&mut snapshots, Some((1, &["a1", "b1"])));
         check(&mut snapshots, None);
-        snapshots.trigger(Epoch(1));
+        trigger(&mut snapshots, 1);
         check(&mut snapshots, None);
+        trigger(&mut snapshots, 2);
         pass(&mut snapshots, 1, 2, "b2");
         check(&mut snapshots, Some((2, &["a2", "b2"])));
     }
@@ -231,14 +238,29 @@ mod tests {
         finish(&mut snapshots, 0, "a-end");
         pass(&mut snapshots, 1, 1, "b1");
         check(&mut snapshots, Some((1, &["a1", "b1"])));
+        trigger(&mut snapshots, 2);
         pass(&mut snapshots, 1, 2, "b2");
         check(&mut snapshots, Some((2, &["a-end", "b2"])));
         finish(&mut snapshots, 1, "b-end");
         check(&mut snapshots, None);
-        snapshots.trigger(Epoch(3));
+        trigger(&mut snapshots, 3);
         check(&mut snapshots, Some((3, &["b-end"])));
-        snapshots.trigger(Epoch(4));
+        trigger(&mut snapshots, 4);
         check(&mut snapshots, Some((4, &[])));
+    }
+
+    #[test]
+    fn what_was_made_ready_is_reported_until_it_is_committed() {
+        let mut snapshots = two_tasks();
+        finish(&mut snapshots, 0, "a");
+        pass(&mut snapshots, 1, 1, "b1");
+        check(&mut snapshots, Some((1, &["a", "b1"])));
+        snapshots.trigger(Trigger { epoch: Epoch(2), committed: Epoch(0) });
+        pass(&mut snapshots, 1, 2, "b2");
+        check(&mut snapshots, Some((2, &["a", "b1", "b2"])));
+        trigger(&mut snapshots, 3);
+        pass(&mut snapshots, 1, 3, "b3");
+        check(&mut snapshots, Some((3, &["b3"])));
     }
 
     #[test]

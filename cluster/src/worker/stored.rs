@@ -9,7 +9,7 @@ use rainstorm_engine::connector::SplitState;
 use rainstorm_engine::memory::Hold;
 use rainstorm_engine::state::{StateTable, file};
 use rainstorm_engine::{Epoch, Error, ErrorKind, OperatorId, Result};
-use rainstorm_proto::master::{SinkCommittables, SnapshotReport, SourceSplits};
+use rainstorm_proto::master::{Committable, SinkCommittables, SnapshotReport, SourceSplits};
 use rainstorm_proto::worker::state_reference::Location;
 use rainstorm_proto::worker::{self as wire, StateReference};
 
@@ -47,7 +47,10 @@ pub(super) async fn report(
             .into_iter()
             .map(|(id, made)| SinkCommittables {
                 operator_id: id.0,
-                committables: made.into_iter().map(|committable| committable.0).collect(),
+                committables: made
+                    .into_iter()
+                    .map(|(epoch, made)| Committable { epoch: epoch.0, text: made.0 })
+                    .collect(),
             })
             .collect(),
         progress: Some(progress::to_wire(counts)),

@@ -154,7 +154,8 @@ impl Cluster {
 
     async fn trigger(&mut self, attempt: u32, epoch: u64) {
         for client in &mut self.clients {
-            let request = proto::TriggerCheckpointRequest { attempt: Some(id(attempt)), epoch };
+            let request =
+                proto::TriggerCheckpointRequest { attempt: Some(id(attempt)), epoch, committed: 0 };
             client.trigger_checkpoint(request).await.unwrap();
         }
     }

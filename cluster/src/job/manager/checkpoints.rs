@@ -8,7 +8,8 @@ use rainstorm_engine::task::TaskId;
 use rainstorm_engine::time::Instant;
 
 use super::{
-    Effect, Failure, JobManager, JobState, Kept, Pending, Start, Storing, WorkerId, WorkerSnapshot,
+    Effect, Failure, JobManager, JobState, Kept, Pending, Start, Storing, Trigger, WorkerId,
+    WorkerSnapshot,
 };
 
 /// Time between two tries of a checkpoint that somebody waits for.
@@ -45,9 +46,10 @@ impl JobManager {
         let workers = self.members.keys().cloned();
         self.checkpoint =
             Some(Pending::new(epoch, last, self.next_kept, now, workers, self.counts));
+        let trigger = Trigger { epoch, committed: self.committed };
         for worker in self.members.keys() {
             let (generation, attempt) = (self.generation, self.attempt);
-            effects.push(Effect::TriggerCheckpoint(worker.clone(), generation, attempt, epoch));
+            effects.push(Effect::TriggerCheckpoint(worker.clone(), generation, attempt, trigger));
         }
     }
 
@@ -68,7 +70,6 @@ impl JobManager {
             return self.fail(now, failure, effects);
         }
         effects.push(Effect::ReportCheckpoint(pending.epoch, failure));
-        self.left_over.give_up(pending);
         self.last_triggered_at = now;
     }
 
@@ -83,7 +84,7 @@ impl JobManager {
         let (generation, attempt) = (self.generation, self.attempt);
         let Some(pending) = self.checkpoint.as_mut().filter(|pending| pending.epoch == epoch)
         else {
-            return self.left_over.answered(worker, epoch, snapshot);
+            return;
         };
         if self.state != JobState::Running {
             return;
@@ -94,9 +95,8 @@ impl JobManager {
             return self.give_up(now, failure, effects);
         }
         if is_complete {
-            let left_over = &mut self.left_over;
             let manifest =
-                pending.complete(left_over, &self.graph, generation, attempt, &self.ancestors);
+                pending.complete(self.committed, &self.graph, generation, attempt, &self.ancestors);
             self.storing = Some(Storing::WritingManifest);
             effects.push(Effect::WriteManifest(manifest));
         }
@@ -127,6 +127,7 @@ impl JobManager {
             && let Some(manifest) = pending.manifest.clone()
         {
             effects.push(self.commit_of(&manifest));
+            self.committed = pending.epoch;
             if pending.kept == Kept::ForGood {
                 self.next_kept = Kept::Shortly;
             }

@@ -3,9 +3,7 @@
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Attempt, ErrorKind};
 
-use super::{
-    Effect, Failure, JobManager, JobState, LeftOver, Member, PlannedGraph, Prepared, Storing,
-};
+use super::{Effect, Failure, JobManager, JobState, Member, PlannedGraph, Prepared, Storing};
 
 impl JobManager {
     pub(super) fn finish(&mut self, effects: &mut Vec<Effect>) {
@@ -115,7 +113,6 @@ impl JobManager {
         self.unfinished.clear();
         self.satisfied.clear();
         self.ended.clear();
-        self.left_over = LeftOver::default();
         // Without a checkpoint it starts as it was, and moves at the first one.
         let graph = self.next_graph.take_if(|_| prepared.restored.is_some());
         if let Some(PlannedGraph(graph)) = graph {
