@@ -127,6 +127,10 @@ impl Worker for OneChannel {
         refuse()
     }
 
+    async fn adopt(&self, _: Call<proto::AdoptRequest>) -> Answer<proto::AdoptReply> {
+        refuse()
+    }
+
     async fn trigger_checkpoint(
         &self,
         _: Call<proto::TriggerCheckpointRequest>,

@@ -63,3 +63,25 @@ pub(crate) fn check_format(path: &Path, format: u16, known: u16) -> Result<()> {
         reason: format!("it has format {format}, this build reads {known}"),
     })
 }
+
+/// Bytes as base64.
+pub(crate) mod base64_bytes {
+    use base64::Engine as _;
+    use base64::prelude::BASE64_STANDARD;
+    use bytes::Bytes;
+    use serde::Deserialize as _;
+
+    pub(crate) fn serialize<S: serde::Serializer>(
+        bytes: &Bytes,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&BASE64_STANDARD.encode(bytes))
+    }
+
+    pub(crate) fn deserialize<'de, D: serde::Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Bytes, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        BASE64_STANDARD.decode(text).map(Bytes::from).map_err(serde::de::Error::custom)
+    }
+}

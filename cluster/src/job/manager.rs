@@ -16,8 +16,8 @@ use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, StageId};
 use super::checkpoint::Pending;
 use super::manifest::{Ancestor, Manifest};
 use super::message::{
-    Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph, Prepared,
-    Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
+    Adopted, Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph,
+    Prepared, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
 use super::restart::Restarts;
 use super::{placement, restore};
@@ -33,6 +33,7 @@ use super::{placement, restore};
 ///   Where the failure may pass, another attempt goes on from the last checkpoint after a pause, with the
 ///   workers that there are then; else the job fails, as it does where it keeps no checkpoints.
 /// - Restoring repeats the commit of the checkpoint that is restored.
+/// - An attempt that is adopted goes on as it runs. What its master had not committed is in the next checkpoint.
 ///
 /// Nothing here waits, reads a clock or does I/O: the same messages at the same times give the
 /// same effects.
@@ -43,6 +44,8 @@ pub struct JobManager {
     state: JobState,
     generation: Generation,
     attempt: Attempt,
+    /// The newest attempt that the store knows.
+    claimed: Attempt,
     next_epoch: Epoch,
     /// What this generation goes on from.
     ancestors: Vec<Ancestor>,
@@ -107,6 +110,7 @@ enum Member {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Storing {
     Preparing,
+    Claiming,
     /// Repeating the commit of the checkpoint that is restored, which may be the job's last.
     Recommitting {
         last: bool,
@@ -131,6 +135,7 @@ impl JobManager {
             state: JobState::Created,
             generation: Generation(0),
             attempt: Attempt(1),
+            claimed: Attempt(0),
             next_epoch: Epoch(1),
             ancestors: Vec::new(),
             workers: Vec::new(),
@@ -196,6 +201,11 @@ impl JobManager {
                 if (generation, attempt) == (self.generation, self.attempt) {
                     self.handle_worker(now, &worker, message, effects);
                 }
+            }
+            Message::AttemptClaimed => {
+                (self.storing, self.claimed) = (None, self.attempt);
+                self.settle(effects);
+                self.deploy(now, effects);
             }
             Message::ManifestWritten => self.manifest_written(effects),
             Message::HeadSwung => self.head_swung(effects),
@@ -263,14 +273,18 @@ impl JobManager {
             return self.settle(effects);
         }
         self.generation = prepared.generation;
-        self.next_epoch = prepared.next_epoch;
-        self.committed = Epoch(prepared.next_epoch.0.saturating_sub(1));
+        self.committed = prepared.committed;
         if let Some(manifest) = &prepared.restored {
-            self.ancestors = manifest.ancestors_of_next();
+            self.ancestors = manifest.ancestors_of(self.generation.0);
         }
+        let mut last_epoch = prepared.committed;
+        if let Some(adopted) = &prepared.adopted {
+            (self.attempt, self.counts) = (adopted.attempt, adopted.counts);
+            last_epoch = last_epoch.max(adopted.triggered);
+        }
+        self.next_epoch = Epoch(last_epoch.0 + 1);
         let (restored, splits) = (prepared.restored.clone(), prepared.splits.clone());
-        let counts = Counts::default();
-        self.start = Some(Start { restored, splits, published: false, counts });
+        self.start = Some(Start { restored, splits, published: false, counts: self.counts });
         self.begin(now, prepared, effects);
     }
 
@@ -298,6 +312,14 @@ impl JobManager {
             return;
         }
         let Some(prepared) = self.prepared.take() else { return };
+        if let Some(adopted) = prepared.adopted {
+            return self.adopt(now, adopted, effects);
+        }
+        if self.config.adoptable && self.claimed != self.attempt {
+            (self.prepared, self.storing) = (Some(prepared), Some(Storing::Claiming));
+            let graph = PlannedGraph(Arc::clone(&self.graph));
+            return effects.push(Effect::ClaimAttempt(self.attempt, graph, self.counts));
+        }
         let Some(placement) = placement::place(&self.graph, &self.workers) else { return };
         let splits = match &prepared.restored {
             Some(manifest) => restore::restored_splits(&self.graph, manifest),
@@ -312,17 +334,30 @@ impl JobManager {
             state: prepared.restored.map_or_else(Vec::new, |manifest| manifest.state.clone()),
             counts: self.counts,
         });
-        self.unfinished = placement.keys().copied().collect();
-        for worker in placement.values() {
-            self.members.insert(worker.clone(), Member::Deploying);
-        }
+        self.place(placement, Member::Deploying);
         for worker in self.members.keys() {
             effects.push(Effect::Deploy(worker.clone(), Arc::clone(&deployment)));
         }
+    }
+
+    /// Goes on with tasks that are deployed already.
+    fn adopt(&mut self, now: Instant, adopted: Adopted, effects: &mut Vec<Effect>) {
+        self.place(adopted.placement.clone(), Member::Deployed);
+        effects.push(Effect::Attach(self.generation, adopted));
+        self.run(now, effects);
+        // The last master may have reached only some sources with a barrier: tasks wait for it until a newer one
+        // comes.
+        if self.next_epoch.0 > 1 {
+            self.trigger(now, false, effects);
+        }
+    }
+
+    fn place(&mut self, placement: BTreeMap<TaskId, WorkerId>, member: Member) {
+        self.unfinished = placement.keys().copied().collect();
+        self.members = placement.values().map(|worker| (worker.clone(), member)).collect();
         self.placement = placement;
         // From here on a worker that does not answer is one that is lost.
         self.deadline = None;
-        self.last_triggered_at = now;
     }
 
     fn handle_worker(
@@ -369,9 +404,13 @@ impl JobManager {
     fn deployed(&mut self, now: Instant, worker: &WorkerId, effects: &mut Vec<Effect>) {
         let Some(member @ Member::Deploying) = self.members.get_mut(worker) else { return };
         *member = Member::Deployed;
-        if self.members.values().any(|member| *member != Member::Deployed) {
-            return;
+        if self.members.values().all(|member| *member == Member::Deployed) {
+            self.run(now, effects);
         }
+    }
+
+    /// Lets the tasks run, all of which are deployed.
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         for worker in self.members.keys() {
             effects.push(Effect::Start(worker.clone(), self.generation, self.attempt));
         }

@@ -36,6 +36,9 @@ pub struct Head {
     /// where it began before there was such a thing.
     #[serde(default)]
     pub line: String,
+    /// The file that describes the newest attempt, where the job outlives its master.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempt: Option<String>,
 }
 
 impl Head {
@@ -96,12 +99,12 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Returns the ancestors of checkpoints of a generation that goes on from this one.
+    /// Returns the ancestors of checkpoints of a generation that goes on from this one, or took it.
     #[must_use]
-    pub fn ancestors_of_next(&self) -> Vec<Ancestor> {
+    pub fn ancestors_of(&self, next: u64) -> Vec<Ancestor> {
         let CheckpointRef { generation, epoch, .. } = self.checkpoint;
         let mut ancestors = self.ancestors.clone();
-        ancestors.push(Ancestor { generation, epoch });
+        ancestors.extend((generation != next).then_some(Ancestor { generation, epoch }));
         ancestors
     }
 
@@ -160,7 +163,7 @@ pub struct SourceState {
 #[serde(rename_all = "snake_case")]
 pub enum StatePlace {
     /// In the manifest, as base64.
-    #[serde(with = "base64_bytes")]
+    #[serde(with = "super::json::base64_bytes")]
     Inline(Bytes),
     /// In a file of the checkpoint's store.
     File {
@@ -198,27 +201,6 @@ impl<'de> Deserialize<'de> for OperatorKey {
         u64::from_str_radix(&text, 16)
             .map(|id| Self(OperatorId(id)))
             .map_err(|error| serde::de::Error::custom(format!("operator id '{text}': {error}")))
-    }
-}
-
-mod base64_bytes {
-    use base64::Engine as _;
-    use base64::prelude::BASE64_STANDARD;
-
-    use super::{Bytes, Deserialize};
-
-    pub(super) fn serialize<S: serde::Serializer>(
-        bytes: &Bytes,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&BASE64_STANDARD.encode(bytes))
-    }
-
-    pub(super) fn deserialize<'de, D: serde::Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Bytes, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        BASE64_STANDARD.decode(text).map(Bytes::from).map_err(serde::de::Error::custom)
     }
 }
 

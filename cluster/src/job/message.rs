@@ -52,6 +52,8 @@ pub struct JobConfig {
     /// Whether checkpoints are kept. Queries whose rows only a client sees have none: nothing of
     /// them touches the store, and they are finished when their tasks are.
     pub durable: bool,
+    /// Whether the next master may take its tasks over: each attempt is then claimed in the store.
+    pub adoptable: bool,
     /// Whether the job starts from a checkpoint.
     pub restore: Option<RestorePoint>,
     /// The savepoint that it starts from, of whichever job, where it does not go on itself.
@@ -72,6 +74,7 @@ impl JobConfig {
         Self {
             job,
             durable: true,
+            adoptable: false,
             restore: None,
             from: None,
             scheduling_timeout: Duration::from_secs(30),
@@ -191,13 +194,28 @@ pub struct WorkerSnapshot {
 pub struct Prepared {
     /// The generation that was claimed.
     pub generation: Generation,
-    /// The number that the next checkpoint gets.
-    pub next_epoch: Epoch,
+    /// The greatest number of a checkpoint that `head` has named, 0 for none.
+    pub committed: Epoch,
     /// The checkpoint to start from.
     pub restored: Option<Arc<Manifest>>,
     /// The splits of each source's stage, at their first positions; empty where `restored` has
     /// them.
     pub splits: BTreeMap<StageId, Vec<SplitState>>,
+    /// The attempt that runs already. The rest then says where the one after it would start.
+    pub adopted: Option<Adopted>,
+}
+
+/// An attempt that another master has deployed, of which all tasks are still there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Adopted {
+    /// Which one it is.
+    pub attempt: Attempt,
+    /// Where its tasks run.
+    pub placement: BTreeMap<TaskId, WorkerId>,
+    /// The newest checkpoint that was triggered on any worker.
+    pub triggered: Epoch,
+    /// What earlier attempts of the generation had counted.
+    pub counts: Counts,
 }
 
 /// A job's graph at some parallelism. Two are equal where they are the same one.
@@ -230,6 +248,8 @@ pub enum Message {
     /// A worker that tasks were placed on says something. Messages of one worker arrive in the
     /// order in which they were sent, and may arrive twice.
     Worker(WorkerId, Generation, Attempt, WorkerMessage),
+    /// [`Effect::ClaimAttempt`] is done.
+    AttemptClaimed,
     /// [`Effect::WriteManifest`] is done.
     ManifestWritten,
     /// [`Effect::SwingHead`] is done: the checkpoint is committed.
@@ -267,14 +287,19 @@ pub enum WorkerMessage {
 }
 
 /// What the machine wants done. Each names the message that answers it; those on the store
-/// (`Prepare`, `WriteManifest`, `SwingHead`, `CommitSinks`) are never under way together. Those
-/// for one worker are to be performed in their order.
+/// (`Prepare`, `ClaimAttempt`, `WriteManifest`, `SwingHead`, `CommitSinks`) are never under way
+/// together. Those for one worker are to be performed in their order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Read the checkpoint to start from and check that it fits the query, claim a new generation
     /// of the job, have the sinks take back what was published after the checkpoint, list the
-    /// sources' splits. Answer: `Prepared` or `StoreFailed`.
+    /// sources' splits; or adopt the attempt that runs. Answer: `Prepared` or `StoreFailed`.
     Prepare,
+    /// Write down what is about to be deployed, and what attempts before it have counted. Answer:
+    /// `AttemptClaimed` or `StoreFailed`.
+    ClaimAttempt(Attempt, PlannedGraph, Counts),
+    /// Command the workers of an adopted attempt from now on, and take their reports. No answer.
+    Attach(Generation, Adopted),
     /// Set up tasks on a worker. Answer: `Deployed` or `Failed`.
     Deploy(WorkerId, Arc<Deployment>),
     /// Let a worker's tasks run; all have been set up. Answer: `Failed` where that fails.

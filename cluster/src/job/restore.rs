@@ -308,6 +308,7 @@ mod tests {
             savepoints: vec![],
             request_id: String::new(),
             line: String::new(),
+            attempt: None,
         }
     }
 

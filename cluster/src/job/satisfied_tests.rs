@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rainstorm_engine::graph::{
@@ -70,12 +70,7 @@ impl Case {
         let mut case = Self { job, graph, effects };
         let slots = |name| WorkerSlots { worker: WorkerId::new(name), slots: 1, used: 0 };
         case.take(Message::Workers(vec![slots("w0"), slots("w1")]));
-        let prepared = Prepared {
-            generation: Generation(1),
-            next_epoch: Epoch(1),
-            restored: None,
-            splits: BTreeMap::new(),
-        };
+        let prepared = Prepared { generation: Generation(1), ..Prepared::default() };
         case.take(Message::Prepared(Box::new(prepared)));
         case.both_say(&WorkerMessage::Deployed);
         assert_eq!(case.job.state(), JobState::Running);

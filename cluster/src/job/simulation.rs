@@ -4,22 +4,22 @@
 //! before ended, or was abandoned with its effects still under way, sometimes from a checkpoint
 //! before that, until the job is finished; then every row has been published exactly once. A job
 //! that overwrites its table sometimes starts anew instead, and what it holds back for its end is
-//! kept by rules that are those of the filesystem's committer.
+//! kept by rules that are those of the filesystem's committer. Tasks that outlive their master are adopted.
+
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::connector::{Committable, SplitState};
-use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::TaskId;
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Attempt, Epoch, ErrorKind, Generation, JobId, StageId};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::simulated_graph::{SINK, SOURCE, SPLITS, graph, rows_of, split};
+use self::workers::Tasks;
+use super::simulated_graph::{SPLITS, graph, split};
 use super::simulated_sink::SimulatedSink;
 use super::*;
 
@@ -53,19 +53,6 @@ impl Ord for Event {
     }
 }
 
-/// One worker's part of an attempt.
-#[derive(Default)]
-struct Tasks {
-    attempt: Option<(Generation, Attempt)>,
-    splits: BTreeMap<TaskId, Vec<SplitState>>,
-    started: bool,
-    finished: BTreeSet<TaskId>,
-    /// Split and rows that are staged but not in a snapshot.
-    staged: Vec<String>,
-    /// Those that are in one, and not known to be committed.
-    ready: Vec<(Epoch, Committable)>,
-}
-
 struct Simulation {
     random: StdRng,
     now: i64,
@@ -81,11 +68,14 @@ struct Simulation {
     versions: BTreeMap<u64, u64>,
     manifests: BTreeMap<CheckpointRef, Arc<Manifest>>,
     sink: SimulatedSink,
-    /// The runs that started anew.
+    /// The generations that started anew.
     anew: BTreeSet<u64>,
+    /// The attempt that `head` names.
+    claimed: Option<(Generation, Attempt, PlannedGraph)>,
+    /// The one that it named when this run began, if that goes on with its graph.
+    resumed: Option<(Generation, Attempt, PlannedGraph)>,
     faults: f64,
     trace: String,
-    parallelism: usize,
 }
 
 impl Simulation {
@@ -106,6 +96,7 @@ impl Simulation {
                 savepoints: vec![],
                 request_id: String::new(),
                 line: String::new(),
+                attempt: None,
             },
             head_version: 0,
             run: 0,
@@ -113,9 +104,10 @@ impl Simulation {
             manifests: BTreeMap::new(),
             sink: SimulatedSink::default(),
             anew: BTreeSet::new(),
+            claimed: None,
+            resumed: None,
             faults: 0.1,
             trace: String::new(),
-            parallelism: 2,
         }
     }
 
@@ -175,8 +167,14 @@ impl Simulation {
                 assert_eq!(before, None, "manifest names are never used twice");
                 self.after("", What::Answer(run, Message::ManifestWritten));
             }
-            Effect::SwingHead(..) if store_fails || self.versions[&run] != self.head_version => {
+            Effect::SwingHead(..) | Effect::ClaimAttempt(..)
+                if store_fails || self.versions[&run] != self.head_version =>
+            {
                 self.after("", What::Answer(run, failed));
+            }
+            Effect::ClaimAttempt(attempt, graph, _) => {
+                self.claimed = Some((Generation(self.head.generation), attempt, graph));
+                self.write_head(run, Message::AttemptClaimed);
             }
             // The answer to the first attempt was lost.
             Effect::SwingHead(checkpoint, _) if self.head.checkpoints.contains(&checkpoint) => {
@@ -187,16 +185,13 @@ impl Simulation {
                 assert_eq!(checkpoint.generation, self.head.generation);
                 let epochs = self.head.checkpoints.iter().map(|kept| kept.epoch);
                 assert!(epochs.max().unwrap_or(0) < checkpoint.epoch, "epochs rise");
-                if self.anew.contains(&run) {
+                if self.anew.contains(&self.head.generation) {
                     let generation = self.head.generation;
                     self.head.checkpoints.retain(|kept| kept.generation == generation);
                 }
                 self.head.checkpoints.push(checkpoint);
                 self.head.last_epoch = checkpoint.epoch;
-                self.head_version += 1;
-                self.versions.insert(run, self.head_version);
-                let answer = if self.fault() { failed } else { Message::HeadSwung };
-                self.after("", What::Answer(run, answer));
+                self.write_head(run, Message::HeadSwung);
             }
             Effect::CommitSinks(id, sinks) => {
                 // The store may fail before it publishes, or its answer may be lost after.
@@ -209,19 +204,52 @@ impl Simulation {
                 self.after("", What::Answer(run, answer));
             }
             Effect::CollectGarbage | Effect::ReportCheckpoint(..) | Effect::Report(..) => {}
-            effect => self.command(effect),
+            effect => self.command(run, effect),
         }
     }
 
-    fn prepare(&mut self, run: u64) {
-        self.head.generation += 1;
+    /// Notes that a run has written `head`. The answer may be lost.
+    fn write_head(&mut self, run: u64, answer: Message) {
         self.head_version += 1;
         self.versions.insert(run, self.head_version);
+        let lost = Message::StoreFailed(Failure::new(ErrorKind::Retry, "store"));
+        let answer = if self.fault() { lost } else { answer };
+        self.after("", What::Answer(run, answer));
+    }
+
+    fn prepare(&mut self, run: u64) {
+        self.head_version += 1;
+        self.versions.insert(run, self.head_version);
+        let adopted = self.adopt(run);
+        if adopted.is_none() {
+            self.claim_generation();
+        }
+        let Head { generation, last_epoch, .. } = self.head;
+        let counts = |kept: &&CheckpointRef| {
+            kept.generation == generation || !self.anew.contains(&generation)
+        };
+        let from = self.head.checkpoints.last().filter(counts);
+        let restored = from.map(|kept| Arc::clone(&self.manifests[kept]));
+        let prepared = Prepared {
+            generation: Generation(generation),
+            // Numbers of checkpoints that were begun but not committed may be used again: the
+            // generation tells them apart.
+            committed: Epoch(last_epoch),
+            restored,
+            splits: [(StageId(0), (1..=SPLITS).map(split).collect())].into(),
+            adopted,
+        };
+        self.after("", What::Answer(run, Message::Prepared(Box::new(prepared))));
+    }
+
+    /// Begins a generation: from the last checkpoint, an earlier one, or anew.
+    fn claim_generation(&mut self) {
+        self.head.generation += 1;
         let ended = self.head.checkpoints.last().is_some_and(|kept| kept.last);
         let anew = self.sink.overwrites && self.fault();
         if anew {
             let _ = writeln!(self.trace, "{} starts anew", self.now);
-            self.anew.insert(run);
+            self.anew.insert(self.head.generation);
             self.sink.last_published = false;
         } else if self.sink.overwrites && ended {
             // A job that has replaced its table does not go back.
@@ -232,7 +260,7 @@ impl Simulation {
         let from = self.head.checkpoints.last().filter(|_| !anew);
         let restored = from.map(|kept| Arc::clone(&self.manifests[kept]));
         if restored.is_none() {
-            self.anew.insert(run);
+            self.anew.insert(self.head.generation);
         }
         if let Some(restored) = &restored
             && restored.checkpoint.epoch < self.head.last_epoch
@@ -241,105 +269,6 @@ impl Simulation {
             self.sink.roll_backs.push((self.head.generation, restored.checkpoint.epoch));
             self.sink.last_published = false;
         }
-        let splits = match &restored {
-            Some(_) => BTreeMap::new(),
-            None => [(StageId(0), (1..=SPLITS).map(split).collect())].into(),
-        };
-        let generation = Generation(self.head.generation);
-        // Numbers of checkpoints that were begun but not committed may be used again: the
-        // generation tells them apart.
-        let next_epoch = Epoch(self.head.last_epoch + 1);
-        let prepared = Prepared { generation, next_epoch, restored, splits };
-        self.after("", What::Answer(run, Message::Prepared(Box::new(prepared))));
-    }
-
-    fn command(&mut self, effect: Effect) {
-        match effect {
-            Effect::Deploy(worker, deployment) => {
-                let attempt = (deployment.generation, deployment.attempt);
-                if self.fault() {
-                    let failure = Failure::new(ErrorKind::Retry, "no deployment");
-                    return self.say(&worker, attempt, WorkerMessage::Failed(failure));
-                }
-                let here = |task: &TaskId| deployment.placement.get(task) == Some(&worker);
-                let splits = deployment.splits.iter().filter(|(task, _)| here(task));
-                let tasks = Tasks {
-                    attempt: Some(attempt),
-                    splits: splits.map(|(task, splits)| (*task, splits.clone())).collect(),
-                    ..Tasks::default()
-                };
-                self.workers.insert(worker.clone(), tasks);
-                self.say(&worker, attempt, WorkerMessage::Deployed);
-            }
-            Effect::Start(worker, generation, attempt) => {
-                let Some(tasks) = self.workers.get_mut(&worker) else { return };
-                if tasks.attempt == Some((generation, attempt)) {
-                    tasks.started = true;
-                    self.after("", What::Advance(worker, generation));
-                }
-            }
-            Effect::TriggerCheckpoint(worker, generation, attempt, trigger) => {
-                self.snapshot(&worker, (generation, attempt), trigger);
-            }
-            Effect::Stop(worker, generation, attempt) => {
-                if let Some(tasks) = self.workers.get_mut(&worker)
-                    && tasks.attempt == Some((generation, attempt))
-                {
-                    *tasks = Tasks::default();
-                }
-                self.say(&worker, (generation, attempt), WorkerMessage::Stopped);
-            }
-            _ => {}
-        }
-    }
-
-    fn snapshot(&mut self, worker: &WorkerId, attempt: (Generation, Attempt), trigger: Trigger) {
-        let Trigger { epoch, committed } = trigger;
-        let fails = self.fault();
-        let Some(tasks) = self.workers.get_mut(worker) else { return };
-        if tasks.attempt != Some(attempt) {
-            return;
-        }
-        // A barrier may be here before the word of what is committed.
-        tasks.ready.retain(|(epoch, _)| *epoch > committed || self.now % 3 == 0);
-        tasks.ready.extend(tasks.staged.drain(..).map(|row| (epoch, Committable(row))));
-        let splits = tasks.splits.values().flatten().cloned().collect();
-        let snapshot = WorkerSnapshot {
-            state: None,
-            splits: [(SOURCE, splits)].into(),
-            committables: [(SINK, tasks.ready.clone())].into(),
-            counts: Counts::default(),
-            failure: fails.then(|| Failure::new(ErrorKind::Retry, "no space left")),
-        };
-        self.say(worker, attempt, WorkerMessage::Snapshot(epoch, Box::new(snapshot)));
-    }
-
-    /// Lets a worker's tasks read some rows.
-    fn advance(&mut self, worker: &WorkerId, generation: Generation) {
-        let Some(tasks) = self.workers.get_mut(worker) else { return };
-        let Some(attempt) = tasks.attempt.filter(|attempt| attempt.0 == generation) else { return };
-        let mut finished = Vec::new();
-        for (task, splits) in &mut tasks.splits {
-            for state in splits.iter_mut().filter(|state| !state.finished) {
-                let from: u64 = state.split.position.parse().expect("position");
-                let end = rows_of(&state.split.id);
-                let to = (from + self.random.random_range(0..3)).min(end);
-                tasks.staged.extend((from..to).map(|row| format!("{}:{row}", state.split.id)));
-                state.split.position = to.to_string();
-                state.finished = to == end;
-            }
-            if splits.iter().all(|state| state.finished) && tasks.finished.insert(*task) {
-                finished.push(*task);
-            }
-        }
-        for task in finished {
-            self.say(worker, attempt, WorkerMessage::Finished(task));
-        }
-        if self.fault() && self.fault() {
-            let failure = Failure::new(ErrorKind::Data, "a task failed");
-            self.say(worker, attempt, WorkerMessage::Failed(failure));
-        }
-        self.after("", What::Advance(worker.clone(), generation));
     }
 
     /// Has something happen to the job while it runs: it loses workers, is to move or is cancelled.
@@ -364,6 +293,7 @@ impl Simulation {
     /// Runs the job once; it may be abandoned midway, as by a master that dies.
     fn run(&mut self) -> Option<JobState> {
         let mut config = JobConfig::new(JobId::new("job"));
+        config.adoptable = true;
         config.restore = Some(RestorePoint::Latest);
         config.checkpoint_timeout = Duration::from_secs(1);
         // What the run before still had under way goes on; answers to it reach nobody.
@@ -371,10 +301,13 @@ impl Simulation {
         events.retain(|event| !matches!(event.2, What::Tick));
         self.events = events.into();
         self.run += 1;
-        let abandoned_at = self.fault().then(|| self.now + self.random.random_range(1..400));
-        self.parallelism = self.random.random_range(1..5);
+        let abandoned_at = (self.fault() || self.fault() || self.fault())
+            .then(|| self.now + self.random.random_range(1..400));
         let mut effects = Vec::new();
-        let graph = graph(self.parallelism);
+        let claimed = self.claimed.clone().filter(|_| !self.fault());
+        self.resumed.clone_from(&claimed);
+        let parallelism = self.random.random_range(1..5);
+        let graph = claimed.map_or_else(|| graph(parallelism), |(.., graph)| graph.0);
         let mut job = JobManager::start(config, graph, self.instant(), &mut effects);
         let workers = (0..3).map(|n| WorkerSlots {
             worker: WorkerId::new(&format!("w{n}")),
@@ -448,13 +381,15 @@ impl Simulation {
 
 #[test]
 fn every_row_is_published_exactly_once_whatever_fails() {
-    let (mut restored, mut restarted, mut rolled_back) = (0, 0, 0);
+    let (mut restored, mut restarted, mut rolled_back, mut adopted) = (0, 0, 0, 0);
     for seed in 0..500 {
         let trace = Simulation::run_to_end(seed, false);
         restored += usize::from(trace.matches("ended").count() > 1);
+        adopted += usize::from(trace.contains("Attach"));
         restarted += usize::from(trace.contains("Report(Restarting"));
         rolled_back += usize::from(trace.contains("goes back"));
     }
+    assert!(adopted > 20, "some outlive their master: {adopted}");
     assert!(restored > 150, "many are restored by hand: {restored}");
     assert!(restarted > 250, "the faults make most go on by themselves: {restarted}");
     assert!(rolled_back > 20, "some go back to an earlier checkpoint: {rolled_back}");

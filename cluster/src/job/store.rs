@@ -4,6 +4,7 @@
 //! ```text
 //! jobs/<name>/head                                          Head, JSON
 //! jobs/<name>/manifests/<generation>-<attempt>-<epoch>.json Manifest, JSON
+//! jobs/<name>/attempts/<generation>-<attempt>-<epoch>-…     what is deployed, JSON
 //! jobs/<name>/state/<generation>-<attempt>-<epoch>-…        state files, written by workers
 //! ```
 
@@ -14,7 +15,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
-use rainstorm_engine::{Epoch, Error, Result};
+use rainstorm_engine::{Attempt, Epoch, Error, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::json;
 use super::manifest::{CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
@@ -50,7 +53,7 @@ pub struct HeldHead {
     version: UpdateVersion,
     /// Whether its generation started anew, so that the first checkpoint that it commits takes the
     /// place of those of earlier generations.
-    anew: bool,
+    pub anew: bool,
 }
 
 impl CheckpointStore {
@@ -130,6 +133,7 @@ impl CheckpointStore {
                 savepoints: vec![],
                 request_id: String::new(),
                 line: new_line(),
+                attempt: None,
             },
             |current| current.head.clone(),
         );
@@ -169,25 +173,79 @@ impl CheckpointStore {
         checkpoint: CheckpointRef,
         kept: Kept,
     ) -> Result<HeldHead> {
+        let named = |current: &HeldHead| {
+            let is_new = !current.head.checkpoints.contains(&checkpoint);
+            is_new.then(|| with_checkpoint(current, checkpoint, kept))
+        };
+        self.update(current, named).await
+    }
+
+    /// Writes down an attempt that is about to be deployed and makes `head` name it: a master that has lost
+    /// the job deploys nothing.
+    ///
+    /// # Errors
+    /// As [`commit`](Self::commit).
+    pub async fn claim_attempt(
+        &self,
+        current: &HeldHead,
+        attempt: Attempt,
+        description: &impl Serialize,
+    ) -> Result<HeldHead> {
+        let Head { generation, last_epoch, leader_epoch, .. } = current.head;
+        let name = format!("{generation}-{attempt}-{}-{leader_epoch}.json", last_epoch + 1);
+        json::write(&*self.store, &self.attempt_path(&name), description).await?;
+        let named =
+            |current: &HeldHead| Some(Head { attempt: Some(name.clone()), ..current.head.clone() });
+        self.update(current, named).await
+    }
+
+    /// Reads what was written down of the attempt that `head` names.
+    ///
+    /// # Errors
+    /// `Storage`, or `Restore` where it is something else.
+    pub async fn attempt<T: DeserializeOwned>(&self, head: &Head) -> Result<Option<T>> {
+        let Some(name) = &head.attempt else { return Ok(None) };
+        let found = json::read(&*self.store, &self.attempt_path(name)).await?;
+        Ok(found.map(|(description, _)| description))
+    }
+
+    /// Takes the job over in the generation and attempt that `seen` names: the leader before commits nothing
+    /// more. Returns `None` where these are not the newest any more.
+    ///
+    /// # Errors
+    /// As [`claim`](Self::claim).
+    pub async fn adopt(&self, seen: &Head, leader_epoch: u64) -> Result<Option<HeldHead>> {
+        let is_the_same = |current: &HeldHead| {
+            (current.head.generation, &current.head.attempt) == (seen.generation, &seen.attempt)
+        };
+        let Some(current) = self.head().await?.filter(is_the_same) else { return Ok(None) };
+        let head = Head { leader_epoch, ..current.head.clone() };
+        self.replace(Some(&current), head).await.map(Some)
+    }
+
+    /// Changes `head` for as long as it is this generation's and this leader's. `change` returns `None` where
+    /// there is nothing left to do.
+    async fn update(
+        &self,
+        current: &HeldHead,
+        change: impl Fn(&HeldHead) -> Option<Head>,
+    ) -> Result<HeldHead> {
+        let owner = |held: &HeldHead| (held.head.generation, held.head.leader_epoch);
         let anew = current.anew;
         let mut current = current.clone();
-        loop {
-            let head = with_checkpoint(&current, checkpoint, kept);
+        while let Some(head) = change(&current) {
             let error = match self.replace(Some(&current), head).await {
                 Ok(held) => return Ok(HeldHead { anew, ..held }),
                 Err(error) => error,
             };
             let Some(found) = self.head().await.ok().flatten() else { return Err(error) };
-            if found.head.checkpoints.contains(&checkpoint) {
-                return Ok(HeldHead { anew, ..found });
-            }
-            let is_ours = found.head.generation == current.head.generation;
-            if !is_ours || same(Some(&found), Some(&current)) {
+            if owner(&found) != owner(&current) || same(Some(&found), Some(&current)) {
                 return Err(error);
             }
-            // Somebody has removed a savepoint.
+            // A write of unknown outcome has arrived, or somebody has removed a savepoint.
             current = HeldHead { anew, ..found };
         }
+        Ok(current)
     }
 
     /// Lets a savepoint go, of which the path ends with this name, and deletes what nothing else needs.
@@ -254,14 +312,15 @@ impl CheckpointStore {
     /// # Errors
     /// `Storage`; what was not deleted is tried again the next time.
     pub async fn collect_garbage(&self, head: &Head) -> Result<usize> {
-        let mut reached = BTreeSet::new();
+        let mut reached: BTreeSet<_> =
+            head.attempt.iter().map(|it| self.attempt_path(it)).collect();
         for checkpoint in head.checkpoints.iter().chain(&head.savepoints) {
             reached.insert(self.manifest_path(checkpoint));
             let manifest = self.manifest(checkpoint).await?;
             reached.extend(manifest.files().map(Path::from));
         }
         let mut deleted = 0;
-        for part in ["manifests", "state"] {
+        for part in ["manifests", "state", "attempts"] {
             let directory = self.directory.clone().join(part);
             let failed = |error| Error::storage(format!("collect garbage in {directory}"), error);
             let listed = self.store.list(Some(&directory));
@@ -314,6 +373,10 @@ impl CheckpointStore {
 
     fn head_path(&self) -> Path {
         self.directory.clone().join("head")
+    }
+
+    fn attempt_path(&self, name: &str) -> Path {
+        self.directory.clone().join("attempts").join(name)
     }
 
     fn manifest_path(&self, checkpoint: &CheckpointRef) -> Path {

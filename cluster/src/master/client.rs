@@ -76,7 +76,7 @@ impl ClientService for ClientFacing {
         request: Request<ExecuteRequest>,
     ) -> Result<Response<Self::ExecuteStream>, Status> {
         let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
-        tokio::spawn(script::execute(leading(&self.0)?, request.into_inner(), events));
+        tokio::spawn(script::execute(leading(&self.0)?, request.into_inner(), None, events));
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
 

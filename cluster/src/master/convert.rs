@@ -70,8 +70,11 @@ pub(super) fn report(report: Option<Report>) -> Result<Option<WorkerMessage>, St
 }
 
 fn task(task: Option<wire::TaskId>) -> Result<TaskId, Status> {
-    let task = task.ok_or_else(|| Status::invalid_argument("a report of no task"))?;
-    Ok(TaskId { stage: StageId(task.stage), subtask: task.subtask as usize })
+    task.map(task_from_wire).ok_or_else(|| Status::invalid_argument("a report of no task"))
+}
+
+pub(super) fn task_from_wire(task: wire::TaskId) -> TaskId {
+    TaskId { stage: StageId(task.stage), subtask: task.subtask as usize }
 }
 
 fn snapshot(report: SnapshotReport) -> Result<WorkerSnapshot, Status> {

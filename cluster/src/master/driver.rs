@@ -1,29 +1,33 @@
 //! Performs what a job manager wants done, and tells it what came of it.
 
+mod storing;
+
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use rainstorm_engine::connector::{CommitId, Committable};
 use rainstorm_engine::graph::{SinkTarget, Stage};
+use rainstorm_engine::task::TaskId;
 use rainstorm_engine::time::Instant;
-use rainstorm_engine::{Attempt, Error, ErrorKind, Generation, JobId, OperatorId, Result, StageId};
+use rainstorm_engine::{Attempt, ErrorKind, Generation, Result, StageId};
 use rainstorm_proto::client;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use self::storing::Stored;
 use super::absence::Losses;
+use super::attempts::LastAttempt;
 use super::convert::{SharedGraph, deploy_request};
 use super::job::Job;
 use super::lane::{Command, Lane};
-use super::tables::{TableSinks, prepare, publish};
+use super::tables::TableSinks;
 use super::{Shared, past_jobs};
 use crate::job::{
-    CheckpointRef, CheckpointStore, Deployment, Effect, Failure, HeldHead, JobConfig, JobManager,
-    JobState, Kept, Manifest, Message, StatePlace, WorkerId,
+    Adopted, CheckpointStore, Deployment, Effect, Failure, HeldHead, JobConfig, JobManager,
+    JobState, Message, WorkerId,
 };
 use crate::logs::EVENTS;
 
@@ -39,13 +43,10 @@ pub(super) struct JobRun {
     pub(super) results: Option<mpsc::Sender<Bytes>>,
     /// Whether it can be found again under its name, and is to be listed by the next master.
     pub(super) is_named: bool,
-}
-
-/// What came of an operation on the store.
-struct Stored {
-    /// `head` as it is now, where the operation wrote it.
-    held: Option<HeldHead>,
-    message: Option<Message>,
+    /// The submission that it is of, if it outlives its master.
+    pub(super) submission: Option<String>,
+    /// What an earlier master deployed of it.
+    pub(super) last_attempt: Option<LastAttempt>,
 }
 
 struct Driver {
@@ -63,12 +64,30 @@ struct Driver {
     /// Where the workers of the job are, or were.
     addresses: BTreeMap<WorkerId, String>,
     lane_tasks: JoinSet<Result<(), Failure>>,
-    stored: mpsc::UnboundedSender<Stored>,
+    /// The operation on the store that is under way. It does not outlive the driver.
+    storing: JoinSet<Stored>,
     end: Option<(JobState, Option<Failure>)>,
 }
 
-/// Drives a job to its end.
+/// Drives a job to its end, or until it is left to the next master.
 pub(super) async fn drive(
+    shared: Arc<Shared>,
+    job: Arc<Job>,
+    run: JobRun,
+    messages: mpsc::UnboundedReceiver<Message>,
+) {
+    let adoptable = run.config.adoptable;
+    tokio::select! {
+        biased;
+        // Without a word to workers or store.
+        () = shared.jobs.resigned(), if adoptable => {
+            job.enter(JobState::Cancelled, None, shared.node.clock.now_ms());
+        }
+        () = drive_to_end(Arc::clone(&shared), Arc::clone(&job), run, messages) => {}
+    }
+}
+
+async fn drive_to_end(
     shared: Arc<Shared>,
     job: Arc<Job>,
     run: JobRun,
@@ -76,7 +95,6 @@ pub(super) async fn drive(
 ) {
     let mut losses = Losses::watch(&shared.workers);
     let clock = Arc::clone(&shared.node.clock);
-    let (stored, mut stored_events) = mpsc::unbounded_channel();
     let store = run.store.clone();
     let mut effects = Vec::new();
     let (config, graph) = (run.config.clone(), Arc::clone(&run.graph));
@@ -93,7 +111,7 @@ pub(super) async fn drive(
         losses: BTreeMap::new(),
         addresses: BTreeMap::new(),
         lane_tasks: JoinSet::new(),
-        stored,
+        storing: JoinSet::new(),
         end: None,
     };
     tracing::info!(target: EVENTS, job_id = %driver.job.id, script = driver.job.script, "job created");
@@ -103,16 +121,13 @@ pub(super) async fn drive(
         if manager.state().is_end() {
             break;
         }
-        let now = || driver.shared.node.clock.instant();
         tokio::select! {
             Some(message) = messages.recv() => {
-                manager.handle_message(now(), message, &mut effects);
+                manager.handle_message(clock.instant(), message, &mut effects);
             }
-            Some(done) = stored_events.recv() => {
-                driver.held = done.held.or(driver.held.take());
-                if let Some(message) = done.message {
-                    manager.handle_message(driver.shared.node.clock.instant(), message, &mut effects);
-                }
+            Some(done) = driver.storing.join_next() => {
+                let message = driver.stored(done);
+                manager.handle_message(clock.instant(), message, &mut effects);
             }
             lost = losses.next(&*clock) => driver.lose(lost, &mut manager, &mut effects),
             () = sleep_until(&driver.shared, manager.next_timeout()) => {
@@ -187,6 +202,10 @@ impl Driver {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Prepare => self.prepare(),
+                Effect::ClaimAttempt(attempt, graph, counts) => {
+                    self.claim_attempt(attempt, graph.0, counts);
+                }
+                Effect::Attach(generation, adopted) => self.attach(generation, &adopted),
                 Effect::Deploy(worker, deployment) => self.deploy(worker, &deployment),
                 Effect::Start(worker, ..) => self.command(&worker, Command::Start),
                 Effect::TriggerCheckpoint(worker, _, _, trigger) => {
@@ -233,7 +252,7 @@ impl Driver {
         let attempt = (deployment.generation, deployment.attempt);
         let (job_id, peer, attempt_number) = (&self.job.id, &worker, deployment.attempt.0);
         tracing::info!(target: EVENTS, %job_id, %peer, attempt = attempt_number, "tasks deployed");
-        self.job.placed(slots_of(deployment), attempt, deployment.counts);
+        self.job.placed(slots_of(&deployment.placement), attempt, deployment.counts);
         self.open_lane(&worker, deployment.generation, deployment.attempt);
         let members = deployment.placement.values().collect::<std::collections::BTreeSet<_>>();
         let mut peers = self.shared.workers.addresses();
@@ -263,6 +282,17 @@ impl Driver {
         }
     }
 
+    fn attach(&mut self, generation: Generation, adopted: &Adopted) {
+        let Adopted { attempt, placement, counts, .. } = adopted;
+        tracing::info!(target: EVENTS, job_id = %self.job.id, attempt = attempt.0, "tasks adopted");
+        let slots = slots_of(placement);
+        for worker in slots.keys() {
+            self.open_lane(worker, generation, *attempt);
+        }
+        self.addresses = self.shared.workers.addresses();
+        self.job.placed(slots, (generation, *attempt), *counts);
+    }
+
     fn open_lane(&mut self, worker: &WorkerId, generation: Generation, attempt: Attempt) {
         let lane = Lane {
             job: Arc::clone(&self.job),
@@ -277,97 +307,6 @@ impl Driver {
         let (sender, commands) = mpsc::unbounded_channel();
         self.lane_tasks.spawn(lane.run(commands));
         self.lanes.insert(worker.clone(), sender);
-    }
-
-    fn prepare(&self) {
-        let (shared, store) = (Arc::clone(&self.shared), self.store.clone());
-        let (graph, config) = (Arc::clone(&self.run.graph), self.run.config.clone());
-        let (job, sinks) = (Arc::clone(&self.job), Arc::clone(&self.sinks));
-        self.store_operation(async move {
-            let (held, prepared) = prepare(&shared, &sinks, &store, &graph, &config).await?;
-            if let Some(manifest) = &prepared.restored {
-                job.committed(manifest.checkpoint.epoch, shared.node.clock.now_ms());
-            }
-            Ok((held, Some(Message::Prepared(Box::new(prepared)))))
-        });
-    }
-
-    fn write_manifest(&self, manifest: Arc<Manifest>) {
-        let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
-        self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
-        let store = self.store.clone();
-        self.store_operation(async move {
-            store.write_manifest(&manifest).await?;
-            Ok((None, Some(Message::ManifestWritten)))
-        });
-    }
-
-    fn swing_head(&mut self, checkpoint: CheckpointRef, kept: Kept) {
-        let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));
-        let superseded = std::mem::take(&mut self.run.supersedes);
-        let is_savepoint = kept == Kept::ForGood;
-        self.savepoint = is_savepoint.then(|| format!("/{}", store.path_of(&checkpoint)));
-        let leader_epoch = self.shared.node.identity.boot;
-        let clock = Arc::clone(&self.shared.node.clock);
-        self.store_operation(async move {
-            for other in superseded {
-                other.forget(leader_epoch).await?;
-            }
-            let held = held.ok_or_else(|| Error::Internal("a job without a head".to_owned()))?;
-            let held = store.commit(&held, checkpoint, kept).await?;
-            job.committed(checkpoint.epoch, clock.now_ms());
-            Ok((Some(held), Some(Message::HeadSwung)))
-        });
-    }
-
-    /// Returns the name under which the job writes into tables.
-    fn writes_as(&self) -> JobId {
-        let job = &self.run.config.job;
-        self.held.as_ref().map_or_else(|| job.clone(), |held| held.head.writes_as(job))
-    }
-
-    fn commit_sinks(&self, id: CommitId, committables: BTreeMap<OperatorId, Vec<Committable>>) {
-        let id = CommitId { job: self.writes_as(), ..id };
-        let (shared, graph) = (Arc::clone(&self.shared), Arc::clone(&self.run.graph));
-        // It may take another attempt, which repeats the commit.
-        let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
-        let sinks = Arc::clone(&self.sinks);
-        self.store_operation(async move {
-            publish(&shared, &sinks, &graph, &id, &committables).await?;
-            // Whoever starts from it need not publish anything.
-            if let Some(savepoint) = savepoint {
-                job.saved(savepoint);
-            }
-            Ok((None, Some(Message::SinksCommitted)))
-        });
-    }
-
-    fn collect_garbage(&self) {
-        let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));
-        tokio::spawn(async move {
-            let Some(held) = held else { return };
-            if let Err(error) = store.collect_garbage(&held.head).await {
-                // What is left is collected with the next checkpoint.
-                tracing::warn!(job_id = %job.id, %error, "garbage of checkpoints stays for now");
-            }
-        });
-    }
-
-    fn store_operation(
-        &self,
-        operation: impl Future<Output = Result<(Option<HeldHead>, Option<Message>)>> + Send + 'static,
-    ) {
-        let stored = self.stored.clone();
-        tokio::spawn(async move {
-            let done = match operation.await {
-                Ok((held, message)) => Stored { held, message },
-                Err(error) => {
-                    Stored { held: None, message: Some(Message::StoreFailed(error.into())) }
-                }
-            };
-            // The driver has ended where nobody receives.
-            let _ = stored.send(done);
-        });
     }
 
     /// Lets the lanes finish, rows that are on their way to the client first, and then makes the
@@ -445,10 +384,10 @@ fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
     }
 }
 
-/// Returns how many slots a deployment takes on each worker: the most subtasks of one stage.
-fn slots_of(deployment: &Deployment) -> BTreeMap<WorkerId, usize> {
+/// Returns how many slots an attempt takes on each worker: the most subtasks of one stage.
+fn slots_of(placement: &BTreeMap<TaskId, WorkerId>) -> BTreeMap<WorkerId, usize> {
     let mut by_stage: BTreeMap<(&WorkerId, StageId), usize> = BTreeMap::new();
-    for (task, worker) in &deployment.placement {
+    for (task, worker) in placement {
         *by_stage.entry((worker, task.stage)).or_default() += 1;
     }
     let mut slots: BTreeMap<WorkerId, usize> = BTreeMap::new();

@@ -3,10 +3,9 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_engine::Epoch;
-use rainstorm_engine::connector::{Split, SplitState};
+use rainstorm_engine::connector::{Committable, Split, SplitState};
 use rainstorm_engine::graph::{ChangelogMode, JobGraph, JobSettings, SinkSpec, SourceSpec};
-use rainstorm_engine::task::TaskId;
+use rainstorm_engine::{Epoch, JobId, OperatorId};
 
 use super::super::testbed::{Answer, FakeMembers, FakeWorker, files, master};
 use super::*;
@@ -83,6 +82,8 @@ impl Test {
             supersedes: vec![],
             results: None,
             is_named: true,
+            submission: None,
+            last_attempt: None,
         };
         tokio::spawn(drive(shared, Arc::clone(&job), run, messages));
         let generation = Generation(if restore.is_some() { 2 } else { 1 });

@@ -1,9 +1,8 @@
 //! One job that runs, and what is told of it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::time::TimestampMs;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
@@ -24,25 +23,27 @@ const REMEMBERED_CHECKPOINTS: usize = 10;
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) id: JobId,
-    /// Greater than that of any job before, of this master or another.
-    pub(super) run: u64,
+    /// The term of its master.
+    leader_epoch: u64,
     /// The name of the script whose step it is.
     pub(super) script: String,
     /// Whether it keeps checkpoints under the name.
     pub(super) durable: bool,
-    started_ms: TimestampMs,
     messages: mpsc::UnboundedSender<Message>,
     state: watch::Sender<(JobState, Option<Failure>)>,
     /// Where the last savepoint is.
     savepoint: watch::Sender<String>,
     seen: Mutex<Seen>,
     /// How it is planned for other numbers of tasks, and as what it runs.
-    scales: Mutex<Option<(Scalable, Arc<JobGraph>)>>,
+    scales: Mutex<Option<Scalable>>,
 }
 
 /// What was reported of a job.
 #[derive(Debug, Default)]
 struct Seen {
+    /// Greater than that of any job before, of this master or another. An adopted job keeps its own.
+    run: u64,
+    started_ms: TimestampMs,
     progress: BTreeMap<WorkerId, Progress>,
     ended_ms: TimestampMs,
     epoch: u64,
@@ -63,6 +64,7 @@ impl Job {
     /// Makes a job that has not begun, and returns with it what is said to it.
     pub(super) fn new(
         id: JobId,
+        leader_epoch: u64,
         run: u64,
         script: &str,
         durable: bool,
@@ -71,24 +73,43 @@ impl Job {
         let (messages, receiver) = mpsc::unbounded_channel();
         let job = Self {
             id,
-            run,
+            leader_epoch,
             script: script.to_owned(),
             durable,
-            started_ms: now,
             messages,
             state: watch::Sender::new((JobState::Created, None)),
             savepoint: watch::Sender::default(),
-            seen: Mutex::default(),
+            seen: Mutex::new(Seen { run, started_ms: now, ..Seen::default() }),
             scales: Mutex::default(),
         };
         (job, receiver)
+    }
+
+    pub(super) fn run(&self) -> u64 {
+        self.seen().run
+    }
+
+    /// Goes on as the job that another master has started, with what that told of it.
+    pub(super) fn adopts(&self, run: u64, told: Option<client::Job>) {
+        let mut seen = self.seen();
+        seen.run = run;
+        if let Some(told) = told {
+            seen.started_ms = told.started_ms;
+            seen.restarts = (told.restarts as usize, told.last_restart);
+        }
+    }
+
+    /// Tells whether its first attempt is still to be deployed, or adopted.
+    pub(super) fn is_unplaced(&self) -> bool {
+        !self.state().is_end() && self.seen().attempt.is_none()
     }
 
     /// Writes one of its attempts.
     pub(super) fn wire_attempt(&self, generation: Generation, attempt: Attempt) -> wire::Attempt {
         wire::Attempt {
             job_id: self.id.as_str().to_owned(),
-            run: self.run,
+            run: self.run(),
+            leader_epoch: self.leader_epoch,
             generation: generation.0,
             attempt: attempt.0,
         }
@@ -283,12 +304,12 @@ impl Job {
     }
 
     /// Notes how it is planned for other numbers of tasks, and what runs.
-    pub(super) fn scales_by(&self, planned: Scalable, graph: Arc<JobGraph>) {
-        *self.scales.lock().unwrap_or_else(PoisonError::into_inner) = Some((planned, graph));
+    pub(super) fn scales_by(&self, planned: Scalable) {
+        *self.scales.lock().unwrap_or_else(PoisonError::into_inner) = Some(planned);
     }
 
     /// Returns what was noted last.
-    pub(super) fn scales(&self) -> Option<(Scalable, Arc<JobGraph>)> {
+    pub(super) fn scales(&self) -> Option<Scalable> {
         self.scales.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -308,7 +329,7 @@ impl Job {
             id: self.id.as_str().to_owned(),
             name: self.script.clone(),
             state: state.name().to_owned(),
-            started_ms: self.started_ms,
+            started_ms: seen.started_ms,
             ended_ms: seen.ended_ms,
             rows_in: progress.rows_in,
             rows_out: progress.rows_out,
@@ -318,6 +339,8 @@ impl Job {
             last_restart: seen.restarts.1.clone(),
             checkpoints: seen.checkpoints.iter().cloned().collect(),
             parallelism,
+            generation: seen.attempt.map_or(0, |(generation, _)| generation.0),
+            attempt: seen.attempt.map_or(0, |(_, attempt)| attempt.0),
         }
     }
 
@@ -333,7 +356,7 @@ mod tests {
 
     #[test]
     fn reports_of_an_attempt_that_is_over_do_not_count() {
-        let (job, _messages) = Job::new(JobId::new("copy"), 1, "copy", true, 0);
+        let (job, _messages) = Job::new(JobId::new("copy"), 1, 1, "copy", true, 0);
         let [old, new] = [1, 2].map(|generation| (Generation(generation), Attempt(1)));
         assert!(!job.runs(old));
         job.placed(BTreeMap::new(), old, Counts::default());
@@ -346,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_lost_worker_explains_what_others_complain_about() {
-        let (job, _messages) = Job::new(JobId::new("copy"), 1, "copy", true, 0);
+        let (job, _messages) = Job::new(JobId::new("copy"), 1, 1, "copy", true, 0);
         let [one, two] = ["w1", "w2"].map(WorkerId::new);
         let addresses = BTreeMap::from([(one.clone(), "127.0.0.1:7".to_owned())]);
         let broken = Failure::new(ErrorKind::Retry, "receive rows from worker w1");

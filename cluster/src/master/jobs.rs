@@ -9,6 +9,7 @@ use rainstorm_engine::time::TimestampMs;
 use rainstorm_engine::{Error, JobId, Result};
 use rainstorm_proto::client;
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::job::Job;
 use crate::job::{JobState, Message, WorkerId};
@@ -26,6 +27,10 @@ pub(super) struct Jobs {
     scripts: Arc<watch::Sender<BTreeSet<String>>>,
     /// Whether jobs end because the master does.
     suspended: Arc<AtomicBool>,
+    /// Set when another master is to go on with the tasks of submitted scripts.
+    resigned: CancellationToken,
+    /// The term in which the master leads.
+    leader_epoch: u64,
     /// The last start of a job: the master's own number, then how many it has started.
     run: Arc<AtomicU64>,
 }
@@ -45,9 +50,32 @@ impl Drop for NameClaim {
 
 impl Jobs {
     /// Makes the jobs of a master that comes after others, all of which had lower numbers.
-    pub(super) fn after(past: Vec<client::Job>, master: u64) -> Self {
-        let run = Arc::new(AtomicU64::new(master << 32));
-        Self { past: Arc::new(Mutex::new(past)), run, ..Self::default() }
+    pub(super) fn after(past: Vec<client::Job>, leader_epoch: u64) -> Self {
+        let run = Arc::new(AtomicU64::new(leader_epoch << 32));
+        Self { past: Arc::new(Mutex::new(past)), run, leader_epoch, ..Self::default() }
+    }
+
+    /// Returns the term in which the master leads.
+    pub(super) fn leader_epoch(&self) -> u64 {
+        self.leader_epoch
+    }
+
+    /// Returns what the last master told of a job that is to go on here.
+    pub(super) fn inherited(&self, id: &str) -> Option<client::Job> {
+        self.past().iter().find(|job| job.id == id && is_inherited(job)).cloned()
+    }
+
+    /// Notes that what is left of a script of the last master does not go on, and why.
+    pub(super) fn set_aside(&self, script: &str, error: &str) {
+        for job in self.past().iter_mut().filter(|job| job.name == script && is_inherited(job)) {
+            (job.state, job.error) = (JobState::Failed.name().to_owned(), error.to_owned());
+        }
+    }
+
+    /// Tells whether tasks of a job that this master has not deployed may still be adopted, here or elsewhere.
+    pub(super) fn may_be_adopted(&self, id: &str) -> bool {
+        let here = self.find(id).map(|job| job.is_unplaced());
+        self.resigned.is_cancelled() || here.unwrap_or_else(|| self.inherited(id).is_some())
     }
 
     /// Forgets the jobs of a name, and tells whether there were any.
@@ -61,7 +89,7 @@ impl Jobs {
             let id = running.id.as_str();
             return Err(Error::Invalid(format!("job {id} is running: cancel it before")));
         }
-        let mut past = self.past.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut past = self.past();
         let before = jobs.len() + past.len();
         jobs.retain(|job| !is_named(job));
         past.retain(|job| job.name != name);
@@ -127,7 +155,7 @@ impl Jobs {
             return Err(is_running(id.as_str()));
         }
         let run = self.run.fetch_add(1, Ordering::Relaxed) + 1;
-        let (job, receiver) = Job::new(id, run, script, durable, now);
+        let (job, receiver) = Job::new(id, self.leader_epoch, run, script, durable, now);
         let job = Arc::new(job);
         jobs.push(Arc::clone(&job));
         if jobs.len() > REMEMBERED_JOBS
@@ -162,7 +190,7 @@ impl Jobs {
     /// Lists all jobs, newest first.
     pub(super) fn list(&self) -> Vec<client::Job> {
         let mut jobs: Vec<_> = self.lock().iter().rev().map(|job| job.describe()).collect();
-        let past = self.past.lock().unwrap_or_else(PoisonError::into_inner);
+        let past = self.past();
         // One that goes on here is not told of twice.
         let gone: Vec<_> = past
             .iter()
@@ -200,10 +228,24 @@ impl Jobs {
     /// Stops all jobs, for as long as there is no master, and returns when they have.
     pub(super) async fn suspend_all(&self) {
         self.suspended.store(true, Ordering::Relaxed);
-        for job in &self.lock().clone() {
-            job.send(Message::Cancel);
-        }
+        self.cancel_all();
         self.all_ended().await;
+    }
+
+    /// Stops all jobs but for the tasks of those that the next master can adopt.
+    pub(super) fn resign(&self) {
+        self.suspended.store(true, Ordering::Relaxed);
+        self.resigned.cancel();
+        self.cancel_all();
+    }
+
+    /// Returns when the master has resigned.
+    pub(super) async fn resigned(&self) {
+        self.resigned.cancelled().await;
+    }
+
+    fn cancel_all(&self) {
+        self.lock().iter().for_each(|job| job.send(Message::Cancel));
     }
 
     /// Returns when all jobs have ended.
@@ -214,10 +256,18 @@ impl Jobs {
         }
     }
 
+    fn past(&self) -> MutexGuard<'_, Vec<client::Job>> {
+        self.past.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Job>>> {
         // Nothing panics while the lock is held.
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn is_inherited(past: &client::Job) -> bool {
+    past.state == JobState::Restarting.name()
 }
 
 fn is_running(id: &str) -> Error {
@@ -277,7 +327,7 @@ mod tests {
         assert_eq!(found("s"), "s-2", "the step that runs");
         second.enter(JobState::Finished, None, 1);
         assert_eq!(found("s"), "s");
-        assert!(second.run > first.run);
+        assert!(second.run() > first.run());
     }
 
     #[tokio::test]

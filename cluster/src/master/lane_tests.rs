@@ -24,7 +24,7 @@ impl Test {
     }
 
     fn at(worker: FakeWorker, address: &str) -> Self {
-        let (job, heard) = Job::new(JobId::new("job"), 1, "job", true, 0);
+        let (job, heard) = Job::new(JobId::new("job"), 1, 1, "job", true, 0);
         let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
         let ((results, rows), lost) = (mpsc::channel(10), CancellationToken::new());
         let lane = Lane {

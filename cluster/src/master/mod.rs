@@ -7,7 +7,7 @@
 //! - `planning`: threads on which queries are planned
 //! - `admission`: refuses scripts that could not run as they are meant to
 //! - `script`, `alongside`, `events`: runs the steps of a script, and tells the client
-//! - `submitted`: what goes on with the next master
+//! - `submitted`, `attempts`, `adoption`: what goes on with the next master
 //! - `batch`, `show_jobs`: answers that need no job
 //! - `job`, `jobs`, `past_jobs`: which jobs there are and how they are doing, and which there were
 //! - `absence`: which workers a job has lost
@@ -20,7 +20,9 @@
 mod absence;
 mod admin_states;
 mod admission;
+mod adoption;
 mod alongside;
+mod attempts;
 mod client;
 mod convert;
 mod driver;
@@ -140,6 +142,11 @@ impl Master {
     /// Returns when all jobs have ended, one way or another.
     pub async fn jobs_ended(&self) {
         self.shared.jobs.all_ended().await;
+    }
+
+    /// Leaves the tasks of submitted scripts running for the next master, and stops all other jobs.
+    pub(crate) fn resign(&self) {
+        self.shared.jobs.resign();
     }
 
     /// Stops all jobs and returns when they have stopped. Submitted scripts go on with the next master.

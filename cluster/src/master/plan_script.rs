@@ -40,8 +40,12 @@ pub(super) struct Again {
     session: Session,
     request: ExecuteRequest,
     kept: BTreeMap<String, String>,
-    /// The number of slots by which its jobs were planned, where these are to follow them.
-    pub(super) slots: Option<usize>,
+    /// The number of slots that there were.
+    pub(super) slots: usize,
+    /// Whether that is the parallelism of its jobs, since nobody has asked for another.
+    pub(super) by_slots: bool,
+    /// Whether its jobs follow the number of slots.
+    pub(super) adapts: bool,
 }
 
 impl Again {
@@ -125,11 +129,11 @@ async fn plan_in(
     }
     let settings = changed(&session);
     let given = session.settings.parallelism().is_some();
-    let slots = shared.workers.total_slots().max(1).to_string();
+    let slots = shared.workers.total_slots().max(1);
     if !given {
         session
             .settings
-            .set(PARALLELISM, &slots)
+            .set(PARALLELISM, &slots.to_string())
             .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
     }
     let planner = shared.planner.clone();
@@ -145,17 +149,19 @@ async fn plan_in(
             let _ = session.settings.reset(key);
         }
     }
-    let by_slots = !given && session.settings.get(PARALLELISM).is_ok_and(|value| value == slots);
+    let by_slots = !given && session.settings.parallelism() == Some(slots);
     if by_slots {
         // The number of slots is this script's default, not the session's choice.
         let _ = session.settings.reset(PARALLELISM);
     }
-    let adapts = by_slots && session.settings.adapts();
+    let adapts = session.settings.adapts();
     let again = Again {
         session: before,
         request: request.clone(),
         kept: kept.clone(),
-        slots: slots.parse().ok().filter(|_| adapts),
+        slots,
+        by_slots,
+        adapts,
     };
     Ok(Planned { session, steps, job_name, settings, again: Arc::new(again) })
 }

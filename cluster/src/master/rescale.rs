@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
+use serde::{Deserialize, Serialize};
 
 use super::Shared;
 use super::events::Stop;
@@ -29,6 +30,34 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) struct Scalable {
     pub(super) again: Arc<Again>,
     pub(super) number: usize,
+    /// What runs, or is about to.
+    pub(super) graph: Arc<JobGraph>,
+    pub(super) scale: Scale,
+}
+
+/// What the number of a job's tasks follows from.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Scale {
+    /// The parallelism that somebody has asked for.
+    asked: Option<usize>,
+    /// The number of slots when it was planned last.
+    slots: usize,
+}
+
+impl Scale {
+    /// Returns that of a job as its script has planned it.
+    pub(super) fn planned(again: &Again, graph: &JobGraph) -> Self {
+        Self { asked: widths(graph).max().filter(|_| !again.by_slots), slots: again.slots }
+    }
+
+    /// Returns the parallelism that fits the slots.
+    fn parallelism(self) -> usize {
+        self.asked.map_or(self.slots, |asked| asked.min(self.slots))
+    }
+}
+
+fn widths(graph: &JobGraph) -> impl Iterator<Item = usize> {
+    graph.stages.iter().map(|stage| stage.parallelism)
 }
 
 impl Shared {
@@ -44,12 +73,14 @@ impl Shared {
         if jobs.is_empty() {
             return Err(invalid(format!("there is no running job {name} that keeps checkpoints")));
         }
+        let scale = Scale { asked: Some(parallelism), slots: self.workers.total_slots() };
         let mut widest = 0;
         for job in jobs {
-            widest = widest.max(self.rescale_job(&job, parallelism).await?);
+            let width = self.rescale_job(&job, scale, parallelism).await?;
+            widest = widest.max(width);
             let clock = &self.node.clock;
             let deadline = clock.instant() + PATIENCE;
-            while job.parallelism() != widest && !job.state().is_end() {
+            while job.parallelism() != width && !job.state().is_end() {
                 if clock.instant() >= deadline {
                     let text =
                         format!("job {name} changes at its next checkpoint, which takes long");
@@ -64,44 +95,45 @@ impl Shared {
 
     /// Has a job change, unless it would stay the same, and returns how many tasks its widest operator will
     /// have.
-    async fn rescale_job(self: &Arc<Self>, job: &Job, parallelism: usize) -> Result<usize, Stop> {
+    async fn rescale_job(
+        self: &Arc<Self>,
+        job: &Job,
+        scale: Scale,
+        parallelism: usize,
+    ) -> Result<usize, Stop> {
         let unplanned = || Failure::new(ErrorKind::Bug, "a job that was not planned by a script");
-        let (scalable, current) = job.scales().ok_or_else(unplanned)?;
-        let graph = scalable.again.plan(self, scalable.number, parallelism).await?;
-        let widths = |graph: &JobGraph| -> Vec<usize> {
-            graph.stages.iter().map(|stage| stage.parallelism).collect()
-        };
-        let widest = widths(&graph).into_iter().max().unwrap_or(1);
-        if widths(&graph) != widths(&current) {
-            let graph = Arc::new(graph);
-            job.scales_by(scalable, Arc::clone(&graph));
-            job.send(Message::Rescale(PlannedGraph(graph)));
+        let scalable = job.scales().ok_or_else(unplanned)?;
+        let graph = Arc::new(scalable.again.plan(self, scalable.number, parallelism).await?);
+        let differs = widths(&graph).ne(widths(&scalable.graph));
+        job.scales_by(Scalable { graph: Arc::clone(&graph), scale, ..scalable });
+        if differs {
+            job.send(Message::Rescale(PlannedGraph(Arc::clone(&graph))));
         }
-        Ok(widest)
+        Ok(widths(&graph).max().unwrap_or(1))
     }
 }
 
-/// Has a job follow the number of slots until it ends, where it was planned by that.
+/// Has a job follow the number of slots until it ends, up to the parallelism that was asked for.
 pub(super) async fn adapt(shared: Arc<Shared>, job: Weak<Job>) {
-    let planned = job.upgrade().and_then(|job| job.scales());
-    let Some(mut followed) = planned.and_then(|(scalable, _)| scalable.again.slots) else { return };
     let clock = Arc::clone(&shared.node.clock);
-    let mut slots = (followed, clock.instant());
-    let mut changed = clock.instant();
+    let (mut seen, mut due) = (0, clock.instant());
     loop {
         clock.sleep(LOOK_INTERVAL).await;
         let Some(job) = job.upgrade().filter(|job| !job.state().is_end()) else { return };
-        let (now, there_are) = (clock.instant(), shared.workers.total_slots().max(1));
-        if there_are != slots.0 {
-            slots = (there_are, now);
+        let Some(Scalable { scale, .. }) = job.scales() else { return };
+        let (now, slots) = (clock.instant(), shared.workers.total_slots().max(1));
+        if std::mem::replace(&mut seen, slots) != slots {
+            due = due.max(now + STABLE);
         }
-        let is_due = now.since(slots.1) >= STABLE && now.since(changed) >= PAUSE;
-        if there_are == followed || !is_due || job.state() != JobState::Running {
+        if slots == scale.slots || now < due || job.state() != JobState::Running {
             continue;
         }
-        (followed, changed) = (there_are, now);
-        tracing::info!(job_id = %job.id, slots = there_are, "the job follows the number of slots");
-        if let Err(Stop::Failed(failed)) = shared.rescale_job(&job, there_are).await {
+        due = now + PAUSE;
+        tracing::info!(job_id = %job.id, slots, "the job follows the number of slots");
+        let scale = Scale { slots, ..scale };
+        if let Err(Stop::Failed(failed)) =
+            shared.rescale_job(&job, scale, scale.parallelism()).await
+        {
             tracing::warn!(job_id = %job.id, error = failed.message, "the job stays as it is");
         }
     }

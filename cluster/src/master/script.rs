@@ -1,5 +1,7 @@
 //! Scripts: planned whole, then run step by step.
 
+mod start;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,18 +21,14 @@ use rainstorm_proto::client::{
 use tokio::sync::mpsc;
 
 use super::alongside::alongside;
-use super::driver::{JobRun, drive};
 use super::events::{Events, Stop, rows_started, send, send_rows, show};
 use super::job::Job;
 use super::jobs::NameClaim;
 use super::plan_script::{Again, Planned, plan};
-use super::rescale::{self, Scalable};
 use super::submitted::{self, Submitted};
 use super::{Shared, job_names, show_jobs};
 use crate::identity::unique_id;
-use crate::job::{
-    CheckpointRef, CheckpointStore, Failure, JobConfig, JobState, Message, RestorePoint,
-};
+use crate::job::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
 use crate::membership::table_of_members;
 
 /// How often a client hears how its job is getting on.
@@ -40,9 +38,15 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// Batches of rows that wait for the client.
 const QUEUED_ROWS: usize = 4;
 
-/// Plans a request's script and runs it, telling `events`.
-pub(super) async fn execute(shared: Arc<Shared>, request: ExecuteRequest, events: Events) {
-    let last = match run(&shared, request, &events).await {
+/// Plans a request's script and runs it, telling `events`. `taken_up` is the submission that
+/// goes on with it, where it is one of the last master.
+pub(super) async fn execute(
+    shared: Arc<Shared>,
+    request: ExecuteRequest,
+    taken_up: Option<String>,
+    events: Events,
+) {
+    let last = match run(&shared, request, taken_up, &events).await {
         Ok(()) => Event::Finished(Finished {}),
         Err(Stop::Failed(failed)) => Event::Failed(failed),
         Err(Stop::Cancelled(job)) => {
@@ -55,12 +59,20 @@ pub(super) async fn execute(shared: Arc<Shared>, request: ExecuteRequest, events
     let _ = send(&events, last).await;
 }
 
-async fn run(shared: &Arc<Shared>, request: ExecuteRequest, events: &Events) -> Result<(), Stop> {
+async fn run(
+    shared: &Arc<Shared>,
+    request: ExecuteRequest,
+    taken_up: Option<String>,
+    events: &Events,
+) -> Result<(), Stop> {
     let planned = plan(shared, &request).await?;
     let mut script = ScriptRun::new(Arc::clone(shared), &request, &planned)?;
     let steps = planned.steps;
     script.admit(&steps).await?;
     if request.detached {
+        script.is_taken_up = taken_up.is_some();
+        let submission = taken_up.unwrap_or_else(|| unique_id().to_string());
+        script.submission = script.named.then_some(submission);
         return script.detach(&request, steps, events).await;
     }
     script.steps(steps, events).await
@@ -76,6 +88,10 @@ pub(super) struct ScriptRun {
     pub(super) given_name: Option<String>,
     /// Whether it runs on without its client, who then sees no rows.
     pub(super) detached: bool,
+    /// Tells it from other scripts of its name, where it outlives its master.
+    submission: Option<String>,
+    /// Whether it has outlived one.
+    is_taken_up: bool,
     pub(super) restore: Option<RestorePoint>,
     /// Whether it starts from the beginning although its last run did not finish.
     pub(super) fresh: bool,
@@ -121,6 +137,8 @@ impl ScriptRun {
             named,
             given_name,
             detached: request.detached,
+            submission: None,
+            is_taken_up: false,
             restore,
             fresh: request.fresh,
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
@@ -150,10 +168,10 @@ impl ScriptRun {
         steps: Vec<Step>,
         events: &Events,
     ) -> Result<(), Stop> {
-        if self.named {
+        if let Some(id) = &self.submission {
             let given_up = self.given_up.iter();
             let given_up = given_up.map(|(number, checkpoint)| (*number, checkpoint.epoch));
-            let submitted = Submitted::new(request, given_up.collect());
+            let submitted = Submitted::new(id, request, given_up.collect());
             submitted.write(&self.shared.node.files, &self.name).await?;
         }
         let bounded = steps.iter().all(|step| !matches!(step, Step::Job(job) if !job.bounded));
@@ -173,8 +191,12 @@ impl ScriptRun {
             match self.steps(steps, &sink).await {
                 Err(Stop::Failed(failed)) => {
                     tracing::error!(job_id = self.name, error = failed.message, "script failed");
+                    self.shared.jobs.set_aside(&self.name, &failed.message);
                 }
-                Err(Stop::Cancelled(job)) => tracing::info!(job_id = %job, "script cancelled"),
+                Err(Stop::Cancelled(job)) => {
+                    tracing::info!(job_id = %job, "script cancelled");
+                    self.shared.jobs.set_aside(&self.name, &format!("job {job} was cancelled"));
+                }
                 Ok(()) | Err(Stop::Gone) => {}
             }
             if self.named && !self.shared.jobs.are_suspended() {
@@ -296,7 +318,7 @@ impl ScriptRun {
             send(events, Event::Warning(warning.clone())).await?;
         }
         let (rows, results) = mpsc::channel(QUEUED_ROWS);
-        let job = self.start(number, &plan, plan.query.is_some().then_some(rows))?;
+        let job = self.start(number, &plan, plan.query.is_some().then_some(rows)).await?;
         let job = CancelledWithScript(job);
         let job_id = job.0.id.as_str().to_owned();
         let restored = if is_durable(&plan) { number } else { 0 };
@@ -327,56 +349,6 @@ impl ScriptRun {
         let tables = plan.inserts.join(", ");
         let rows_out = job.progress().rows_out;
         send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await
-    }
-
-    /// Returns the id of a step's job.
-    fn job_id(&self, number: usize) -> JobId {
-        self.job_ids.get(number - 1).cloned().unwrap_or_else(|| JobId::new(&self.name))
-    }
-
-    fn start(
-        &self,
-        number: usize,
-        plan: &JobPlan,
-        results: Option<mpsc::Sender<Bytes>>,
-    ) -> Result<Arc<Job>, Stop> {
-        let mut id = self.job_id(number);
-        if self.claim.is_none() && self.named {
-            // Other scripts may run under the name, and reports find jobs by their ids.
-            id = JobId::new(&format!("{id}-{}", job_names::short_id()));
-        }
-        let now = self.shared.node.clock.now_ms();
-        let (job, messages) =
-            self.shared.jobs.add(id.clone(), &self.name, is_durable(plan), now)?;
-        let restore = self.restore_points.get(&number).copied();
-        let from = self.from.clone().filter(|_| is_durable(plan));
-        let durable = is_durable(plan);
-        let mut config = JobConfig { durable, restore, from, ..JobConfig::new(id) };
-        if self.detached {
-            // Nobody waits for it.
-            config.scheduling_timeout = Duration::MAX;
-        }
-        let store = self.checkpoints(number);
-        let graph = Arc::new(plan.graph.clone());
-        let (supersedes, is_named) = (self.superseded(number), self.named && is_durable(plan));
-        if durable {
-            let planned = Scalable { again: Arc::clone(&self.again), number };
-            job.scales_by(planned, Arc::clone(&graph));
-            tokio::spawn(rescale::adapt(Arc::clone(&self.shared), Arc::downgrade(&job)));
-        }
-        let run = JobRun { graph, config, store, supersedes, results, is_named };
-        tokio::spawn(drive(Arc::clone(&self.shared), Arc::clone(&job), run, messages));
-        Ok(job)
-    }
-
-    /// Returns the checkpoints of other steps that are garbage once this step's job has one of its
-    /// own: where a run starts anew, what the one before left of the steps that begin after it.
-    fn superseded(&self, number: usize) -> Vec<CheckpointStore> {
-        if self.restore.is_some() || self.first_to_end != Some(number) {
-            return Vec::new();
-        }
-        let later = self.durable_steps.iter().filter(|later| **later > number);
-        later.map(|number| self.checkpoints(*number)).collect()
     }
 
     /// Hands rows and progress to the client until the job has ended.

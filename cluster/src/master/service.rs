@@ -54,13 +54,19 @@ impl MasterService for WorkerFacing {
         let request = request.into_inner();
         let attempt =
             request.attempt.ok_or_else(|| Status::invalid_argument("a report without a job"))?;
-        let over = || Status::failed_precondition(format!("job {} is over", attempt.job_id));
         let id = (Generation(attempt.generation), Attempt(attempt.attempt));
-        let job = leading(&self.0)?
-            .jobs
-            .find(&attempt.job_id)
-            .filter(|job| job.run == attempt.run && job.runs(id));
-        let job = job.ok_or_else(over)?;
+        let jobs = &leading(&self.0)?.jobs;
+        // Before the job is looked at: it may be adopted in between.
+        let is_open =
+            attempt.leader_epoch > jobs.leader_epoch() || jobs.may_be_adopted(&attempt.job_id);
+        let job = jobs.find(&attempt.job_id).filter(|job| job.run() == attempt.run && job.runs(id));
+        let job = match job {
+            Some(job) => job,
+            None if is_open => return Err(Status::unavailable("the job changes its master")),
+            None => {
+                return Err(Status::failed_precondition(format!("job {} is over", attempt.job_id)));
+            }
+        };
         let worker = WorkerId::new(&request.worker_id);
         if let Some(progress) = request.progress {
             job.progressed(worker.clone(), progress);

@@ -27,6 +27,9 @@ use crate::job::{CheckpointStore, json};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Submitted {
+    /// Tells it from other scripts that were submitted under its name.
+    #[serde(default)]
+    id: String,
     /// The request, as base64 of its message.
     request: String,
     /// By step: the latest checkpoint of a run that it does not go on from.
@@ -38,8 +41,12 @@ fn path(name: &str) -> Path {
 }
 
 impl Submitted {
-    pub(super) fn new(request: &ExecuteRequest, given_up: BTreeMap<usize, u64>) -> Self {
-        Self { request: BASE64_STANDARD.encode(request.encode_to_vec()), given_up }
+    pub(super) fn new(id: &str, request: &ExecuteRequest, given_up: BTreeMap<usize, u64>) -> Self {
+        Self {
+            id: id.to_owned(),
+            request: BASE64_STANDARD.encode(request.encode_to_vec()),
+            given_up,
+        }
     }
 
     /// Keeps it under a name.
@@ -99,6 +106,7 @@ pub(super) async fn take_up(shared: Arc<Shared>) {
             Ok(()) => tracing::info!(job_id = name, "a submitted script goes on"),
             Err(error) => {
                 tracing::error!(job_id = name, %error, "a submitted script does not go on");
+                shared.jobs.set_aside(&name, &error.to_string());
             }
         }
     }
@@ -124,7 +132,7 @@ async fn go_on(shared: &Arc<Shared>, name: &str) -> Result<()> {
     let request = submitted.request_to_go_on(shared, name).await?;
     // Whoever looks after the script reads what becomes of it in the list of jobs.
     let (events, mut unread) = mpsc::channel(1);
-    tokio::spawn(script::execute(Arc::clone(shared), request, events));
+    tokio::spawn(script::execute(Arc::clone(shared), request, Some(submitted.id), events));
     while let Some(event) = unread.recv().await {
         if let Ok(event) = event
             && let Some(rainstorm_proto::client::execute_event::Event::Failed(failed)) = event.event

@@ -11,6 +11,8 @@ use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::{Epoch, ErrorKind, Generation, OperatorId, Result, StageId};
 
 use super::Shared;
+use super::adoption::adopt;
+use super::attempts::LastAttempt;
 use super::convert::SharedGraph;
 use crate::job::{
     CheckpointStore, Head, HeldHead, JobConfig, Manifest, Prepared, RestorePoint, restore,
@@ -76,61 +78,90 @@ async fn commit(
     }
 }
 
-/// Claims a job and finds out where it starts; see [`Effect::Prepare`](crate::job::Effect::Prepare).
+/// Adopts or claims a job and finds out where it starts; see [`Effect::Prepare`](crate::job::Effect::Prepare).
 pub(super) async fn prepare(
     shared: &Shared,
     sinks: &TableSinks,
     store: &CheckpointStore,
     graph: &SharedGraph,
     config: &JobConfig,
+    last: Option<&LastAttempt>,
 ) -> Result<(Option<HeldHead>, Prepared)> {
+    if let Some(last) = last
+        && let Some((held, adopted)) = adopt(shared, store, &config.job, last).await?
+    {
+        let start = match held.head.checkpoints.last() {
+            Some(latest) if !last.has_no_checkpoint(&held.head) => {
+                at(store.manifest(latest).await?)
+            }
+            _ => beginning(shared, graph, config).await?,
+        };
+        return Ok(under(held, Prepared { adopted: Some(adopted), ..start }));
+    }
+    if !config.durable {
+        let start = beginning(shared, graph, config).await?;
+        return Ok((None, Prepared { generation: Generation(1), ..start }));
+    }
     // Before the claim: a job that cannot even find its files does not take the place of the
     // checkpoints of its last run.
-    let from = match &config.from {
-        Some(path) => Some(restore::savepoint(&*shared.node.files, path, graph).await?),
-        None => None,
+    let anew = match config.restore {
+        None => Some(beginning(shared, graph, config).await?),
+        Some(_) => None,
     };
-    let mut splits = match config.restore {
-        None if from.is_none() => Some(list_splits(shared, graph).await?),
+    let (held, restored) = claim(shared, sinks, store, graph, config).await?;
+    let start = match anew.or(restored.map(at)) {
+        Some(start) => start,
+        None => beginning(shared, graph, config).await?,
+    };
+    Ok(under(held, start))
+}
+
+/// Returns where a job starts that has no checkpoint: at a savepoint, or with the first rows.
+async fn beginning(shared: &Shared, graph: &SharedGraph, config: &JobConfig) -> Result<Prepared> {
+    Ok(match &config.from {
+        Some(path) => at(restore::savepoint(&*shared.node.files, path, graph).await?),
+        None => Prepared { splits: list_splits(shared, graph).await?, ..Prepared::default() },
+    })
+}
+
+/// Returns the start at a checkpoint.
+fn at(checkpoint: Manifest) -> Prepared {
+    Prepared { restored: Some(Arc::new(checkpoint)), ..Prepared::default() }
+}
+
+/// Completes a start by what `head` says.
+fn under(held: HeldHead, start: Prepared) -> (Option<HeldHead>, Prepared) {
+    let (generation, committed) = (Generation(held.head.generation), Epoch(held.head.last_epoch));
+    (Some(held), Prepared { generation, committed, ..start })
+}
+
+/// Claims a generation, and leaves the tables as they were at the checkpoint that it goes on from.
+async fn claim(
+    shared: &Shared,
+    sinks: &TableSinks,
+    store: &CheckpointStore,
+    graph: &SharedGraph,
+    config: &JobConfig,
+) -> Result<(HeldHead, Option<Manifest>)> {
+    let last = match config.restore {
+        Some(RestorePoint::Epoch(_)) => latest(store).await?,
         _ => None,
     };
-    let (held, restored) = if config.durable {
-        let last = match config.restore {
-            Some(RestorePoint::Epoch(_)) => latest(store).await?,
-            _ => None,
-        };
-        let fits = |head: &Head, manifest: &Manifest| restore::check(graph, head, manifest);
-        let (held, manifest) = store.claim(shared.node.identity.boot, config.restore, fits).await?;
-        if let (Some(last), Some(manifest)) = (last, &manifest)
-            && last.checkpoint != manifest.checkpoint
-        {
-            // What the last run had begun to publish is finished, so that all of it can be taken back:
-            // files that no commit names would stay.
-            let job = held.head.writes_as(&config.job);
-            let (id, committables) = (last.commit_id(&job), last.committables());
-            if let Err(error) = publish(shared, sinks, graph, &id, &committables).await {
-                // As where the table has been emptied: nothing is there to be taken back.
-                tracing::warn!(job_id = %config.job, %error, "an unfinished commit stays as it is");
-            }
+    let fits = |head: &Head, manifest: &Manifest| restore::check(graph, head, manifest);
+    let (held, manifest) = store.claim(shared.jobs.leader_epoch(), config.restore, fits).await?;
+    let Some(manifest) = manifest else { return Ok((held, None)) };
+    if let Some(last) = last.filter(|last| last.checkpoint != manifest.checkpoint) {
+        // What the last run had begun to publish is finished, so that all of it can be taken back:
+        // files that no commit names would stay.
+        let job = held.head.writes_as(&config.job);
+        let (id, committables) = (last.commit_id(&job), last.committables());
+        if let Err(error) = publish(shared, sinks, graph, &id, &committables).await {
+            // As where the table has been emptied: nothing is there to be taken back.
+            tracing::warn!(job_id = %config.job, %error, "an unfinished commit stays as it is");
         }
-        if let Some(manifest) = &manifest {
-            roll_back(shared, sinks, graph, config, &held.head, manifest).await?;
-        }
-        (Some(held), from.or(manifest))
-    } else {
-        (None, None)
-    };
-    if restored.is_none() && splits.is_none() {
-        splits = Some(list_splits(shared, graph).await?);
     }
-    let head = held.as_ref().map(|held| &held.head);
-    let prepared = Prepared {
-        generation: Generation(head.map_or(1, |head| head.generation)),
-        next_epoch: Epoch(head.map_or(0, |head| head.last_epoch) + 1),
-        restored: restored.map(Arc::new),
-        splits: splits.unwrap_or_default(),
-    };
-    Ok((held, prepared))
+    roll_back(shared, sinks, graph, config, &held.head, &manifest).await?;
+    Ok((held, Some(manifest)))
 }
 
 /// Reads the latest checkpoint of a job.

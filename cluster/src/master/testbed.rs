@@ -110,6 +110,13 @@ impl worker_server::Worker for FakeWorker {
         Ok(Response::new(wire::StartReply {}))
     }
 
+    async fn adopt(
+        &self,
+        _: Request<wire::AdoptRequest>,
+    ) -> Result<Response<wire::AdoptReply>, Status> {
+        Err(Status::not_found("it runs nothing"))
+    }
+
     async fn trigger_checkpoint(
         &self,
         request: Request<wire::TriggerCheckpointRequest>,

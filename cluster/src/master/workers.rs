@@ -56,6 +56,13 @@ impl Workers {
             .collect()
     }
 
+    /// Lists the workers that keep the tasks which they have.
+    pub(super) fn staying(&self) -> Vec<WorkerId> {
+        let members = self.membership.members().into_iter().map(|(member, _)| member);
+        let workers = members.filter(|member| member.roles.contains(&Role::Worker));
+        workers.filter(|it| !self.is_leaving(&it.id, it.incarnation)).map(|it| it.id).collect()
+    }
+
     /// Gives nothing new to a worker from now on.
     pub(super) fn leaves(&self, worker: &WorkerId) {
         let members = self.membership.members().into_iter().map(|(member, _)| member);

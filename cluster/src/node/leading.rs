@@ -60,16 +60,19 @@ impl Leading {
         self.current.subscribe()
     }
 
-    /// Stops all jobs that are led from here, and lets another master lead.
+    /// Lets another master lead and adopt what was submitted. Stops all other jobs.
     pub(super) async fn stop(mut self, context: &Context) {
         let master = self.current.borrow().clone();
+        let mut lead = self.files.lead();
+        let has_others = lead.borrow().voters.len() > 1;
         if let Some(master) = master {
+            if has_others {
+                master.resign();
+            }
             master.cancel_jobs().await;
         }
         // Whoever leads next is none of this node.
         self.tasks.clear();
-        let mut lead = self.files.lead();
-        let has_others = lead.borrow().voters.len() > 1;
         if has_others && lead.borrow().own_term.is_some() {
             self.files.replica().hand_over().await;
             let handed_over = lead.wait_for(|lead| lead.own_term.is_none());
@@ -105,8 +108,7 @@ async fn follow(
             gossip.leads(0);
             if let Some(master) = current.send_replace(None) {
                 tracing::info!("another master leads");
-                // What it has running goes on with the next one, which refuses what comes late.
-                tokio::spawn(async move { master.cancel_jobs().await });
+                master.resign();
             }
             led = None;
         }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +15,7 @@ use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::task::{
     self, ChannelId, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
 };
+use rainstorm_proto::worker as proto;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +25,7 @@ use tracing::Instrument as _;
 
 use super::deploy::{Deployment, Outgoing};
 use super::results::Item;
-use super::{AttemptId, Shared, reporter, span};
+use super::{AttemptId, Shared, identity, reporter, span};
 use crate::exchange::{Encoder, send_channel};
 use crate::job::Trigger;
 
@@ -37,11 +40,17 @@ pub(super) enum News {
     Broken(Error),
     /// A checkpoint is wanted.
     Trigger(Trigger),
+    /// Another master leads, which has heard nothing so far.
+    Adopted,
 }
 
 /// One attempt's tasks here, from their deployment until they have stopped.
 pub(super) struct Attempt {
     id: AttemptId,
+    /// The term of the newest master that has commanded it.
+    leader_epoch: AtomicU64,
+    /// The newest checkpoint that was triggered.
+    last_epoch: AtomicU64,
     graph: Arc<JobGraph>,
     state_directory: Path,
     commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
@@ -93,6 +102,8 @@ impl Attempt {
         };
         Self {
             id: deployment.id,
+            leader_epoch: deployment.leader_epoch.into(),
+            last_epoch: AtomicU64::default(),
             graph: deployment.graph,
             state_directory: deployment.state_directory,
             commands: deployment.commands,
@@ -108,6 +119,28 @@ impl Attempt {
 
     pub(super) fn id(&self) -> &AttemptId {
         &self.id
+    }
+
+    pub(super) fn to_wire(&self) -> proto::Attempt {
+        self.id.to_wire(self.leader_epoch.load(SeqCst))
+    }
+
+    /// Refuses the command of a master after which another one has led.
+    pub(super) fn obey(&self, leader_epoch: u64) -> Result<(), Status> {
+        let newest = self.leader_epoch.fetch_max(leader_epoch, SeqCst);
+        if newest > leader_epoch {
+            let text = format!("{} was adopted by the master of term {newest}", self.id);
+            return Err(Status::failed_precondition(text));
+        }
+        Ok(())
+    }
+
+    /// Tells a new leader what is here.
+    pub(super) fn adopt(&self) -> proto::AdoptReply {
+        // Without a reporter the attempt is over.
+        let _ = self.news.send(News::Adopted);
+        let tasks = self.commands.keys().copied().map(identity::task_to_wire).collect();
+        proto::AdoptReply { tasks, last_epoch: self.last_epoch.load(SeqCst) }
     }
 
     pub(super) fn graph(&self) -> &Arc<JobGraph> {
@@ -189,8 +222,8 @@ impl Attempt {
     async fn pump(self: Arc<Self>, outgoing: Outgoing) {
         let Outgoing { channel, receiver, peer } = outgoing;
         let edge = &self.graph.edges[channel.edge];
-        let header = rainstorm_proto::worker::ExchangeHeader {
-            attempt: Some(self.id.to_wire()),
+        let header = proto::ExchangeHeader {
+            attempt: Some(self.to_wire()),
             edge: channel.edge as u32,
             from: channel.from as u32,
             to: channel.to as u32,
@@ -215,8 +248,11 @@ impl Attempt {
         let _ = self.news.send(News::Broken(error));
     }
 
-    /// Lets the sources here send a barrier.
+    /// Lets the sources here send a barrier, unless they have.
     pub(super) fn trigger(&self, trigger: Trigger) {
+        if self.last_epoch.fetch_max(trigger.epoch.0, SeqCst) >= trigger.epoch.0 {
+            return;
+        }
         // First the reporter, which counts tasks that have finished as having passed it.
         let _ = self.news.send(News::Trigger(trigger));
         for (task, commands) in &self.commands {

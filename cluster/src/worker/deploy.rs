@@ -28,6 +28,7 @@ use crate::exchange::Peer;
 /// An attempt's tasks and channels, not started yet.
 pub(super) struct Deployment {
     pub(super) id: AttemptId,
+    pub(super) leader_epoch: u64,
     pub(super) graph: Arc<JobGraph>,
     pub(super) tasks: Vec<Task>,
     pub(super) commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
@@ -109,9 +110,9 @@ pub(super) async fn build(
     }
     let state_directory = Path::parse(&request.state_directory)
         .map_err(|error| invalid(&format!("state directory: {error}")))?;
-    let results = results.queue;
     Ok(Deployment {
         id,
+        leader_epoch: request.attempt.map_or(0, |attempt| attempt.leader_epoch),
         graph,
         tasks,
         commands,
@@ -119,7 +120,7 @@ pub(super) async fn build(
         memory,
         outgoing,
         incoming,
-        results,
+        results: results.queue,
         state_directory,
     })
 }

@@ -35,14 +35,15 @@ impl AttemptId {
         })
     }
 
-    /// Writes the attempt for the wire.
+    /// Writes the attempt for the wire, as it runs under a leader.
     #[must_use]
-    pub fn to_wire(&self) -> proto::Attempt {
+    pub fn to_wire(&self, leader_epoch: u64) -> proto::Attempt {
         proto::Attempt {
             job_id: self.job.as_str().to_owned(),
             run: self.run,
             generation: self.generation.0,
             attempt: self.attempt.0,
+            leader_epoch,
         }
     }
 }

@@ -38,6 +38,8 @@ pub(super) struct Reporter {
     failure: Failure,
     /// The checkpoint whose state is being written. Other reports do not wait for it.
     storing: Option<Storing>,
+    /// The reports that stay true, which a new leader has to hear as well: at most two for each task.
+    lasting: Vec<Report>,
 }
 
 /// State that is being written, and the report of it.
@@ -69,7 +71,16 @@ impl Reporter {
     pub(super) fn new(attempt: Arc<Attempt>, shared: Arc<Shared>, client: Option<Client>) -> Self {
         let running: BTreeSet<TaskId> = attempt.metrics().keys().copied().collect();
         let snapshots = Snapshots::new(attempt.graph(), running.iter().copied());
-        Self { attempt, shared, client, snapshots, running, failure: Failure::None, storing: None }
+        Self {
+            attempt,
+            shared,
+            client,
+            snapshots,
+            running,
+            failure: Failure::None,
+            storing: None,
+            lasting: Vec::new(),
+        }
     }
 
     /// Reports until the attempt is stopped.
@@ -122,6 +133,11 @@ impl Reporter {
     async fn handle(&mut self, news: News) -> Result<(), Over> {
         match news {
             News::Trigger(trigger) => self.snapshots.trigger(trigger),
+            News::Adopted => {
+                for report in std::mem::take(&mut self.lasting) {
+                    self.send(Some(report)).await?;
+                }
+            }
             News::Broken(error) => return self.fail(None, error).await,
             News::Task(task, TaskEvent::Snapshot { epoch, snapshot, committables }) => {
                 self.snapshots.snapshot(task, epoch, snapshot, committables);
@@ -233,13 +249,13 @@ impl Reporter {
     }
 
     /// Sends a report until the master has taken it, or has refused it for good.
-    async fn send(&self, report: Option<Report>) -> Result<Sent, Over> {
+    async fn send(&mut self, report: Option<Report>) -> Result<Sent, Over> {
         let mut progress = progress::gather(self.attempt.graph(), self.attempt.metrics());
         progress.state_bytes = self.attempt.memory().held_bytes() as u64;
         let progress_only = report.is_none();
         let request = ReportRequest {
             worker_id: self.shared.config.id.clone(),
-            attempt: Some(self.attempt.id().to_wire()),
+            attempt: Some(self.attempt.to_wire()),
             progress: Some(progress),
             report,
         };
@@ -247,7 +263,11 @@ impl Reporter {
         let mut told = false;
         loop {
             match self.shared.master.report(request.clone()).await {
-                Ok(()) => return Ok(Sent::Taken),
+                Ok(()) => {
+                    let lasts = |report: &Report| !matches!(report, Report::Snapshot(_));
+                    self.lasting.extend(request.report.filter(lasts));
+                    return Ok(Sent::Taken);
+                }
                 Err(status) if status.code() == Code::FailedPrecondition => return Err(Over),
                 // The next one says more.
                 Err(_) if progress_only => return Ok(Sent::Taken),

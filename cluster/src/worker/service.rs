@@ -57,9 +57,15 @@ impl worker_server::Worker for Worker {
         &self,
         request: Request<proto::StartRequest>,
     ) -> Result<Response<proto::StartReply>, Status> {
-        let id = AttemptId::from_wire(request.get_ref().attempt.as_ref())?;
-        self.find(&id)?.start();
+        self.commanded(request.get_ref().attempt.as_ref())?.start();
         Ok(Response::new(proto::StartReply {}))
+    }
+
+    async fn adopt(
+        &self,
+        request: Request<proto::AdoptRequest>,
+    ) -> Result<Response<proto::AdoptReply>, Status> {
+        Ok(Response::new(self.commanded(request.get_ref().attempt.as_ref())?.adopt()))
     }
 
     async fn trigger_checkpoint(
@@ -67,9 +73,8 @@ impl worker_server::Worker for Worker {
         request: Request<proto::TriggerCheckpointRequest>,
     ) -> Result<Response<proto::TriggerCheckpointReply>, Status> {
         let request = request.into_inner();
-        let id = AttemptId::from_wire(request.attempt.as_ref())?;
         let trigger = Trigger { epoch: Epoch(request.epoch), committed: Epoch(request.committed) };
-        self.find(&id)?.trigger(trigger);
+        self.commanded(request.attempt.as_ref())?.trigger(trigger);
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }
 
@@ -78,8 +83,7 @@ impl worker_server::Worker for Worker {
         request: Request<proto::EndSourcesRequest>,
     ) -> Result<Response<proto::EndSourcesReply>, Status> {
         let request = request.into_inner();
-        let id = AttemptId::from_wire(request.attempt.as_ref())?;
-        self.find(&id)?.end_sources(&request.stages);
+        self.commanded(request.attempt.as_ref())?.end_sources(&request.stages);
         Ok(Response::new(proto::EndSourcesReply {}))
     }
 
@@ -87,7 +91,11 @@ impl worker_server::Worker for Worker {
         &self,
         request: Request<proto::CancelRequest>,
     ) -> Result<Response<proto::CancelReply>, Status> {
-        let id = AttemptId::from_wire(request.get_ref().attempt.as_ref())?;
+        let command = request.get_ref().attempt.as_ref();
+        let id = AttemptId::from_wire(command)?;
+        if let (Ok(attempt), Some(command)) = (self.find(&id), command) {
+            attempt.obey(command.leader_epoch)?;
+        }
         if let Some(attempt) = self.end(&id) {
             attempt.stop().await;
         }
@@ -121,6 +129,15 @@ impl worker_server::Worker for Worker {
         let (replies, stream) = mpsc::channel(QUEUED_REPLIES);
         tokio::spawn(receive(attempt, header, requests, channel, replies));
         Ok(Response::new(ReceiverStream::new(stream)))
+    }
+}
+
+impl Worker {
+    /// Finds the attempt that a command is for, unless its sender does not lead any more.
+    fn commanded(&self, command: Option<&proto::Attempt>) -> Result<Arc<Attempt>, Status> {
+        let attempt = self.find(&AttemptId::from_wire(command)?)?;
+        attempt.obey(command.map_or(0, |command| command.leader_epoch))?;
+        Ok(attempt)
     }
 }
 

@@ -193,7 +193,7 @@ impl Cluster {
         loop {
             let request = self.reports.recv().await.expect("a report");
             if let Some(report) = request.report
-                && request.attempt == Some(id(attempt))
+                && request.attempt.is_some_and(|it| it.attempt == attempt)
             {
                 return (request.worker_id, report);
             }
@@ -236,7 +236,7 @@ fn count(rows: &[RecordBatch]) -> usize {
 }
 
 fn id(attempt: u32) -> proto::Attempt {
-    proto::Attempt { job_id: "test".into(), run: 1, generation: 1, attempt }
+    proto::Attempt { job_id: "test".into(), run: 1, generation: 1, attempt, leader_epoch: 1 }
 }
 
 fn schema() -> SchemaRef {
@@ -442,6 +442,27 @@ async fn a_checkpoint_of_a_running_job_is_where_the_next_attempt_goes_on() {
     cluster.start_all(1).await;
     cluster.trigger(1, 2).await;
     assert!(cluster.snapshots(1).await.iter().all(|snapshot| snapshot.epoch == 2));
+    cluster.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_hears_what_has_ended_and_the_old_one_is_not_obeyed() {
+    let mut cluster = Cluster::start(1).await;
+    let graph = bids(1000, is_bid());
+    cluster.deploy(&graph, 0, &splits(&graph).await, &[]).await.unwrap();
+    let _rows = cluster.read_results(0).await;
+    cluster.start_all(0).await;
+    cluster.finished(0, 5).await;
+    cluster.trigger(0, 7).await;
+    cluster.snapshots(0).await;
+
+    let attempt = Some(proto::Attempt { leader_epoch: 2, ..id(0) });
+    let here = cluster.clients[0].adopt(proto::AdoptRequest { attempt }).await.unwrap();
+    assert_eq!((here.get_ref().tasks.len(), here.get_ref().last_epoch), (5, 7));
+    cluster.finished(0, 5).await;
+    let refused = cluster.clients[0].cancel(proto::CancelRequest { attempt: Some(id(0)) }).await;
+    assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
+    assert!(cluster.workers[0].runs_anything());
     cluster.shut_down().await;
 }
 

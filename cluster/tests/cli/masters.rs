@@ -78,9 +78,11 @@ async fn files_and_jobs_survive_the_master_that_leads() {
     let next = roles(here, &by, &three).await.remove(0);
     assert_ne!(next, leader);
     loop {
-        let jobs = run(here, &["jobs", "--master", &by]).await;
+        let jobs = run(here, &["jobs", "--master", &by, "--format", "json"]).await;
         assert!(!jobs.stdout.contains("failed"), "{}", jobs.stdout);
         if jobs.stdout.contains("finished") {
+            let adopted = r#""generation":1,"attempt":1,"restarts":0"#;
+            assert!(jobs.stdout.contains(adopted), "{}", jobs.stdout);
             break;
         }
     }

@@ -74,7 +74,7 @@ pub(super) const KEYS: &[Key] = &[
         name: SCHEDULER,
         default: "adaptive",
         kind: Kind::OneOf(&["adaptive", "default"]),
-        description: "adaptive: jobs without a parallelism of their own follow the cluster's slots",
+        description: "adaptive: jobs follow the cluster's slots, up to the parallelism asked for",
     },
     Key {
         name: PARALLELISM,

@@ -153,6 +153,9 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         ("rows_out", DataType::UInt64, number(|job| job.rows_out)),
         ("checkpoint", DataType::UInt64, number(|job| job.epoch)),
         ("parallelism", DataType::UInt64, number(|job| u64::from(job.parallelism))),
+        ("generation", DataType::UInt64, number(|job| job.generation)),
+        ("attempt", DataType::UInt64, number(|job| u64::from(job.attempt))),
+        ("restarts", DataType::UInt64, number(|job| u64::from(job.restarts))),
         ("error", DataType::Utf8, text(|job| &job.error)),
     ];
     let fields = columns.iter().map(|(name, kind, _)| Field::new(*name, kind.clone(), true));

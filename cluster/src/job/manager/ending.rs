@@ -102,10 +102,9 @@ impl JobManager {
         }
         let Some(start) = &self.start else { return };
         let prepared = Prepared {
-            generation: self.generation,
-            next_epoch: self.next_epoch,
             restored: start.restored.clone(),
             splits: start.splits.clone(),
+            ..Prepared::default()
         };
         self.counts = start.counts;
         self.attempt = Attempt(self.attempt.0 + 1);

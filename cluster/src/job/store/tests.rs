@@ -181,3 +181,24 @@ async fn a_savepoint_is_removed_while_its_job_goes_on() {
     claim(&other, 1, Some(RestorePoint::Latest)).await.expect("taken over");
     checkpoint(&store, &next, 7).await.expect_err("its time is over");
 }
+
+#[tokio::test]
+async fn the_leader_before_neither_commits_nor_deploys_once_the_job_is_adopted() {
+    let old = open(&Arc::default(), "old");
+    let new = open_beside(&old, "new");
+    let (claimed, _) = claim(&old, 1, None).await.unwrap();
+    let deployed = old.claim_attempt(&claimed, Attempt(1), &"first").await.unwrap();
+    let committed = checkpoint(&old, &deployed, 1).await.unwrap();
+    assert!(new.adopt(&claimed.head, 2).await.unwrap().is_none(), "another attempt runs");
+    let adopted = new.adopt(&deployed.head, 2).await.unwrap().unwrap();
+    assert_eq!((adopted.head.generation, adopted.head.last_epoch), (1, 1));
+
+    checkpoint(&old, &committed, 2).await.unwrap_err();
+    old.claim_attempt(&committed, Attempt(2), &"second").await.unwrap_err();
+    // Nor does it get the job back by repeating a commit whose answer was lost.
+    checkpoint(&old, &deployed, 1).await.unwrap_err();
+
+    let head = checkpoint(&new, &adopted, 3).await.unwrap().head;
+    new.collect_garbage(&head).await.unwrap();
+    assert_eq!(new.attempt::<String>(&head).await.unwrap().unwrap(), "first");
+}

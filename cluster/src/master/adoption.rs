@@ -1,0 +1,80 @@
+//! Takes over the tasks that the last leader has left running.
+//!
+//! Workers are asked first, and obey the last leader no longer; then `head` is written, and it commits no
+//! more. Whatever it did before is in their answers or in `head`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::{Attempt, Epoch, JobId, Result};
+use rainstorm_proto::worker::{self as wire, AdoptReply, AdoptRequest};
+
+use super::attempts::{AttemptRecord, LastAttempt};
+use super::{Shared, convert};
+use crate::job::{Adopted, CheckpointStore, HeldHead, WorkerId};
+
+/// How long workers may take to say what they run.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Adopts the last attempt of a job; `None` where not all of it runs any more.
+///
+/// # Errors
+/// `Storage`.
+pub(super) async fn adopt(
+    shared: &Shared,
+    store: &CheckpointStore,
+    job: &JobId,
+    last: &LastAttempt,
+) -> Result<Option<(HeldHead, Adopted)>> {
+    let LastAttempt { head, record, graph: Some(graph) } = last else { return Ok(None) };
+    if record.generation != head.generation {
+        return Ok(None);
+    }
+    let found = tokio::select! {
+        found = find_tasks(shared, job, record, graph) => found,
+        () = shared.node.clock.sleep(ANSWER_TIMEOUT) => None,
+    };
+    let Some(adopted) = found else { return Ok(None) };
+    let Some(mut held) = store.adopt(head, shared.jobs.leader_epoch()).await? else {
+        return Ok(None);
+    };
+    held.anew = record.anew;
+    Ok(Some((held, adopted)))
+}
+
+/// Asks all workers, until each task is found.
+async fn find_tasks(
+    shared: &Shared,
+    job: &JobId,
+    record: &AttemptRecord,
+    graph: &JobGraph,
+) -> Option<Adopted> {
+    let AttemptRecord { run, generation, attempt, counts, .. } = *record;
+    let (job_id, leader_epoch) = (job.as_str().to_owned(), shared.jobs.leader_epoch());
+    let wanted = wire::Attempt { job_id, generation, attempt, run, leader_epoch };
+    let workers = shared.workers.staying().into_iter();
+    let mut answers: FuturesUnordered<_> = workers.map(|it| ask(shared, it, &wanted)).collect();
+    let tasks: usize = graph.stages.iter().map(|stage| stage.parallelism).sum();
+    let (mut placement, mut triggered) = (BTreeMap::new(), Epoch(0));
+    while placement.len() < tasks {
+        let Some((worker, here)) = answers.next().await? else { continue };
+        triggered = triggered.max(Epoch(here.last_epoch));
+        let tasks = here.tasks.into_iter().map(convert::task_from_wire);
+        placement.extend(tasks.map(|task| (task, worker.clone())));
+    }
+    Some(Adopted { attempt: Attempt(attempt), placement, triggered, counts })
+}
+
+/// Returns what a worker has of an attempt, if anything.
+async fn ask(
+    shared: &Shared,
+    worker: WorkerId,
+    attempt: &wire::Attempt,
+) -> Option<(WorkerId, AdoptReply)> {
+    let request = AdoptRequest { attempt: Some(attempt.clone()) };
+    let reply = shared.workers.client(&worker).ok()?.adopt(request).await.ok()?;
+    Some((worker, reply.into_inner()))
+}

@@ -1,0 +1,101 @@
+//! What is written down of each attempt of a submitted job, for the master that leads next.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message as _;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::state::Counts;
+use rainstorm_engine::{Error, Result};
+use serde::{Deserialize, Serialize};
+
+use super::Shared;
+use super::convert::SharedGraph;
+use super::rescale::Scale;
+use crate::codec::{self, decode_graph, encode_graph};
+use crate::job::{CheckpointStore, Head, json};
+
+/// An attempt, as it is in the store before any of its tasks is deployed.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct AttemptRecord {
+    /// The submission that it is of: others under the same name may have other texts.
+    pub(super) submission: String,
+    pub(super) run: u64,
+    pub(super) generation: u64,
+    pub(super) attempt: u32,
+    /// Whether the generation did without the checkpoints of those before it.
+    pub(super) anew: bool,
+    /// What earlier attempts of the generation had counted.
+    #[serde(with = "CountsRecord")]
+    pub(super) counts: Counts,
+    pub(super) scale: Scale,
+    pub(super) graph: StoredGraph,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Counts")]
+struct CountsRecord {
+    rows_in: u64,
+    rows_out: u64,
+    late_rows: u64,
+    untimed_rows: u64,
+    skipped_rows: u64,
+}
+
+/// A graph with its settings, which only the version of the program reads that wrote it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct StoredGraph {
+    version: String,
+    #[serde(with = "json::base64_bytes")]
+    message: Bytes,
+}
+
+impl StoredGraph {
+    pub(super) fn new(graph: &JobGraph, shared: &Shared) -> Result<Self> {
+        let version = shared.node.caller.version().to_owned();
+        Ok(Self { version, message: encode_graph(graph)?.encode_to_vec().into() })
+    }
+
+    fn decode(&self, shared: &Shared) -> Result<JobGraph> {
+        if self.version != shared.node.caller.version() {
+            return Err(Error::Invalid(format!("its graph is of version {}", self.version)));
+        }
+        let message = rainstorm_proto::graph::JobGraph::decode(self.message.clone());
+        let message = message.map_err(|error| Error::Invalid(format!("its graph: {error}")))?;
+        decode_graph(&message, &codec::functions(&shared.node.clock))
+    }
+}
+
+/// The attempt that an earlier master deployed last. It may still run.
+#[derive(Debug, Clone)]
+pub(super) struct LastAttempt {
+    pub(super) head: Head,
+    pub(super) record: AttemptRecord,
+    /// `None` where the job has to be planned anew.
+    pub(super) graph: Option<SharedGraph>,
+}
+
+impl LastAttempt {
+    /// Reads that of a submission; `None` where it has not come to this job.
+    ///
+    /// # Errors
+    /// `Storage`, or `Restore` where an object is damaged.
+    pub(super) async fn read(
+        shared: &Arc<Shared>,
+        store: &CheckpointStore,
+        submission: &str,
+    ) -> Result<Option<Self>> {
+        let Some(head) = store.head().await?.map(|held| held.head) else { return Ok(None) };
+        let record = store.attempt::<AttemptRecord>(&head).await?;
+        let Some(record) = record.filter(|it| it.submission == submission) else { return Ok(None) };
+        let graph = record.graph.decode(shared);
+        let graph = graph.inspect_err(|error| tracing::info!(%error, "a job is planned anew"));
+        Ok(Some(Self { head, record, graph: graph.ok().map(Arc::new) }))
+    }
+
+    /// Tells whether all checkpoints of `head` are of runs that the attempt does not go on from.
+    pub(super) fn has_no_checkpoint(&self, head: &Head) -> bool {
+        let AttemptRecord { anew, generation, .. } = self.record;
+        head.checkpoints.last().is_none_or(|last| anew && last.generation < generation)
+    }
+}

@@ -1,0 +1,106 @@
+//! Starts the job of a step.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rainstorm_engine::JobId;
+use rainstorm_planner::script::JobPlan;
+use tokio::sync::mpsc;
+
+use super::{ScriptRun, is_durable};
+use crate::job::{CheckpointStore, JobConfig};
+use crate::master::attempts::LastAttempt;
+use crate::master::driver::{JobRun, drive};
+use crate::master::events::Stop;
+use crate::master::job::Job;
+use crate::master::job_names;
+use crate::master::rescale::{self, Scalable, Scale};
+
+impl ScriptRun {
+    /// Starts it as it is planned, or as the last master had it running.
+    pub(super) async fn start(
+        &self,
+        number: usize,
+        plan: &JobPlan,
+        results: Option<mpsc::Sender<Bytes>>,
+    ) -> Result<Arc<Job>, Stop> {
+        let (shared, store) = (&self.shared, self.checkpoints(number));
+        let last_attempt = match self.submission.as_ref().filter(|_| self.is_taken_up) {
+            Some(submission) => LastAttempt::read(shared, &store, submission).await?,
+            None => None,
+        };
+        let config = self.config(number, plan, last_attempt.as_ref());
+        let now = shared.node.clock.now_ms();
+        let (job, messages) =
+            shared.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
+        let scalable = self.scalable(number, plan, last_attempt.as_ref());
+        let graph = Arc::clone(&scalable.graph);
+        if config.durable {
+            job.scales_by(scalable);
+        }
+        if config.durable && self.again.adapts {
+            tokio::spawn(rescale::adapt(Arc::clone(shared), Arc::downgrade(&job)));
+        }
+        let run = JobRun {
+            is_named: self.named && config.durable,
+            graph,
+            config,
+            store,
+            supersedes: self.superseded(number),
+            results,
+            submission: self.submission.clone(),
+            last_attempt,
+        };
+        tokio::spawn(drive(Arc::clone(shared), Arc::clone(&job), run, messages));
+        Ok(job)
+    }
+
+    fn job_id(&self, number: usize) -> JobId {
+        let id = self.job_ids.get(number - 1).cloned().unwrap_or_else(|| JobId::new(&self.name));
+        if self.claim.is_none() && self.named {
+            // Other scripts may run under the name, and reports find jobs by their ids.
+            return JobId::new(&format!("{id}-{}", job_names::short_id()));
+        }
+        id
+    }
+
+    fn config(&self, number: usize, plan: &JobPlan, last: Option<&LastAttempt>) -> JobConfig {
+        let (durable, default) = (is_durable(plan), JobConfig::new(self.job_id(number)));
+        // The script may have got on while this job has not.
+        let is_anew = last.is_some_and(|last| last.has_no_checkpoint(&last.head));
+        JobConfig {
+            durable,
+            adoptable: durable && self.submission.is_some(),
+            restore: self.restore_points.get(&number).copied().filter(|_| !is_anew),
+            from: self.from.clone().filter(|_| durable),
+            // Nobody waits for one that is detached.
+            scheduling_timeout: if self.detached {
+                Duration::MAX
+            } else {
+                default.scheduling_timeout
+            },
+            ..default
+        }
+    }
+
+    fn scalable(&self, number: usize, plan: &JobPlan, last: Option<&LastAttempt>) -> Scalable {
+        let (graph, scale) = match last {
+            Some(LastAttempt { graph: Some(graph), record, .. }) => {
+                (Arc::clone(graph), record.scale)
+            }
+            _ => (Arc::new(plan.graph.clone()), Scale::planned(&self.again, &plan.graph)),
+        };
+        Scalable { again: Arc::clone(&self.again), number, graph, scale }
+    }
+
+    /// Returns the checkpoints of other steps that are garbage once this step's job has one of its
+    /// own: where a run starts anew, what the one before left of the steps that begin after it.
+    fn superseded(&self, number: usize) -> Vec<CheckpointStore> {
+        if self.restore.is_some() || self.first_to_end != Some(number) {
+            return Vec::new();
+        }
+        let later = self.durable_steps.iter().filter(|later| **later > number);
+        later.map(|number| self.checkpoints(*number)).collect()
+    }
+}
