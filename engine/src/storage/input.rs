@@ -1,9 +1,10 @@
-//! The standard input of this process.
+//! What comes only once: the standard input of this process, and pipes.
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{ErrorKind, Read};
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
+use std::io::{self, ErrorKind, Read};
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -15,56 +16,148 @@ const BLOCK_BYTES: usize = 64 << 10;
 /// How many blocks are read before they are asked for.
 const BLOCKS_AHEAD: usize = 4;
 
-/// Whether somebody reads it.
-static IS_TAKEN: AtomicBool = AtomicBool::new(false);
+/// What this process has inherited and somebody has read: the next one would find no rows.
+static TAKEN: Mutex<BTreeSet<Input>> = Mutex::new(BTreeSet::new());
 
-/// What comes from the standard input, until it ends.
-pub(crate) struct InputBlocks(mpsc::Receiver<std::io::Result<Bytes>>);
+type Blocks = mpsc::Sender<io::Result<Bytes>>;
 
-impl fmt::Debug for InputBlocks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("InputBlocks")
+/// Bytes that cannot be read again.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Input {
+    Standard,
+    Pipe(PathBuf),
+}
+
+impl Input {
+    /// Returns what a path of this machine names, unless that is a file, a directory or nothing.
+    pub(crate) fn at(path: PathBuf) -> Option<Self> {
+        if path.as_os_str() == "/dev/stdin" {
+            return Some(Self::Standard);
+        }
+        pipe::is_at(&path).then_some(Self::Pipe(path))
     }
+
+    /// Tells whether it means something else in each process.
+    pub(super) fn is_inherited(&self) -> bool {
+        match self {
+            Self::Standard => true,
+            Self::Pipe(path) => path.starts_with("/dev") || path.starts_with("/proc"),
+        }
+    }
+}
+
+impl fmt::Display for Input {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Standard => f.write_str("standard input"),
+            Self::Pipe(path) => write!(f, "pipe {}", path.display()),
+        }
+    }
+}
+
+/// What comes from an input, until it ends.
+#[derive(Debug)]
+pub(crate) struct InputBlocks {
+    pub(crate) input: Input,
+    blocks: mpsc::Receiver<io::Result<Bytes>>,
 }
 
 impl InputBlocks {
     /// Begins to read.
     ///
     /// # Errors
-    /// `Invalid` where that has been done before.
-    pub(super) fn take() -> Result<Self> {
-        if IS_TAKEN.swap(true, Relaxed) {
-            return Err(Error::Invalid(
-                "the standard input has been read already: it comes only once, to one table of one \
-                 query"
-                    .to_owned(),
-            ));
+    /// `Invalid` where somebody else has its bytes; `Io`.
+    pub(super) fn take(input: &Input) -> Result<Self> {
+        let taken = |how: &str| {
+            Error::Invalid(format!(
+                "the {input} {how} already: it comes only once, to one table of one query"
+            ))
+        };
+        if input.is_inherited()
+            && !TAKEN.lock().unwrap_or_else(PoisonError::into_inner).insert(input.clone())
+        {
+            return Err(taken("has been read"));
         }
-        let (sender, receiver) = mpsc::channel(BLOCKS_AHEAD);
-        // A thread of its own: it may wait for ever, and the process does not wait for it.
-        let thread = std::thread::Builder::new().name("stdin".to_owned());
-        let thread = thread.spawn(move || {
-            let mut block = vec![0; BLOCK_BYTES];
-            loop {
-                let read = std::io::stdin().lock().read(&mut block);
-                let read = match read {
-                    Ok(0) => return,
-                    Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                    read => read.map(|bytes| Bytes::copy_from_slice(&block[..bytes])),
-                };
-                let failed = read.is_err();
-                if sender.blocking_send(read).is_err() || failed {
-                    return;
-                }
-            }
-        });
-        thread.map_err(|error| Error::io("read the standard input", error))?;
-        Ok(Self(receiver))
+        let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
+        let begun = match input {
+            Input::Standard => read_standard_input(sender),
+            Input::Pipe(path) => pipe::read(path, sender),
+        };
+        match begun {
+            Ok(()) => Ok(Self { input: input.clone(), blocks }),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Err(taken("is being read")),
+            Err(error) => Err(Error::io(format!("read the {input}"), error)),
+        }
     }
 
     /// Returns the next block, or `None` at the end. Dropping the future loses nothing.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
-        let block = self.0.recv().await.transpose();
-        block.map_err(|error| Error::io("read the standard input", error))
+        let block = self.blocks.recv().await.transpose();
+        block.map_err(|error| Error::io(format!("read the {}", self.input), error))
+    }
+}
+
+/// Reads on a thread of its own: it may wait for ever, and the process does not wait for it.
+fn read_standard_input(blocks: Blocks) -> io::Result<()> {
+    let read = move || {
+        let mut block = vec![0; BLOCK_BYTES];
+        loop {
+            let read = io::stdin().lock().read(&mut block);
+            let read = match read {
+                Ok(0) => return,
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                read => read.map(|bytes| Bytes::copy_from_slice(&block[..bytes])),
+            };
+            let failed = read.is_err();
+            if blocks.blocking_send(read).is_err() || failed {
+                return;
+            }
+        }
+    };
+    std::thread::Builder::new().name("stdin".to_owned()).spawn(read).map(drop)
+}
+
+#[cfg(unix)]
+mod pipe {
+    use std::fs::File;
+    use std::os::unix::fs::FileTypeExt as _;
+    use std::path::Path;
+
+    use futures::StreamExt as _;
+    use tokio::net::unix::pipe::{OpenOptions, Receiver};
+    use tokio_util::io::ReaderStream;
+
+    use super::{BLOCK_BYTES, Blocks, io};
+
+    pub(super) fn is_at(path: &Path) -> bool {
+        path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo())
+    }
+
+    /// Reads until the last writer has closed it, or nobody wants its blocks.
+    pub(super) fn read(path: &Path, blocks: Blocks) -> io::Result<()> {
+        let file = File::from(OpenOptions::new().open_receiver(path)?.into_nonblocking_fd()?);
+        // Two readers would get some of the rows each.
+        file.try_lock()?;
+        let pipe = ReaderStream::with_capacity(Receiver::from_file(file)?, BLOCK_BYTES);
+        tokio::spawn(async move {
+            let send = |block| async { drop(blocks.send(block).await) };
+            pipe.take_until(blocks.closed()).for_each(send).await;
+        });
+        Ok(())
+    }
+}
+
+#[cfg(not(unix))]
+mod pipe {
+    use std::path::Path;
+
+    use super::{Blocks, io};
+
+    pub(super) fn is_at(_path: &Path) -> bool {
+        false
+    }
+
+    pub(super) fn read(_path: &Path, _blocks: Blocks) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }

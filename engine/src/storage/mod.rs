@@ -13,7 +13,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use object_store::path::Path;
 
-pub(crate) use input::InputBlocks;
+pub(crate) use input::{Input, InputBlocks};
 pub use local::LocalStore;
 pub use system::SystemTables;
 
@@ -67,19 +67,18 @@ impl Storage {
         self.system.as_ref().ok_or_else(none)
     }
 
-    /// Begins to read the standard input.
+    /// Begins to read the standard input or a pipe.
     ///
     /// # Errors
     /// `Invalid` where that has been done, or queries run elsewhere.
-    pub(crate) fn take_input(&self) -> Result<InputBlocks> {
-        if self.has_input {
-            return InputBlocks::take();
+    pub(crate) fn take_input(&self, input: &Input) -> Result<InputBlocks> {
+        if self.has_input || !input.is_inherited() {
+            return InputBlocks::take(input);
         }
-        Err(Error::Invalid(
-            "'path' = '-' is the standard input of a program that runs the query itself: `rainstorm \
-             run FILE.sql` or `rainstorm sql -c`, without --master"
-                .to_owned(),
-        ))
+        Err(Error::Invalid(format!(
+            "the {input} is that of a program that runs the query itself: `rainstorm run FILE.sql` \
+             or `rainstorm sql -c`, without --master"
+        )))
     }
 
     /// Returns the store of a URL such as `sdfs:///flights/part-0.csv`, and the path in it.

@@ -7,6 +7,7 @@ use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::connector::comes_once;
 use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
+use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
@@ -246,16 +247,16 @@ pub(super) fn job(
         };
         lowered.map_err(|error| from_datafusion_in(&error, &insert.source))?;
     }
-    let (graph, bounded, mut warnings) = lowering.finish().map_err(of_job)?;
+    let (mut graph, bounded, mut warnings) = lowering.finish().map_err(of_job)?;
     let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
     let once = sources.filter(|source| comes_once(&source.connector, &source.options));
-    warnings.extend(once.map(|source| {
-        format!(
-            "table '{}' is the standard input, which comes only once: this job cannot go on from a \
-             checkpoint",
-            source.table
-        )
-    }));
+    for SourceSpec { table, .. } in once {
+        graph.settings.restarts = RestartStrategy::none();
+        warnings.push(format!(
+            "table '{table}' is a pipe or the standard input, which comes only once: this job cannot \
+             go on from a checkpoint"
+        ));
+    }
     if let Some(insert) = inserts.iter().find(|insert| insert.overwrite && !bounded) {
         let message = "INSERT OVERWRITE of rows that never end is not supported";
         return Err(unsupported(insert.span, message)

@@ -17,8 +17,6 @@ const BLOCK_BYTES: u64 = 1 << 20;
 const FIRST_BLOCK_BYTES: u64 = 128 << 10;
 /// How much of a compressed file is decompressed at once: it may grow a thousandfold.
 const STEP_BYTES: usize = 64 << 10;
-/// The standard input, for people.
-pub(super) const INPUT: &str = "standard input";
 
 /// Fetches and decompresses a text from a place in its content on.
 pub(super) struct Blocks {
@@ -98,7 +96,7 @@ impl Blocks {
         Ok(blocks)
     }
 
-    /// Takes what comes from the standard input.
+    /// Takes what comes from the standard input or a pipe.
     pub(super) fn of_input(
         input: InputBlocks,
         compression: Compression,
@@ -188,7 +186,7 @@ impl Blocks {
     fn name(&self) -> String {
         match &self.origin {
             Origin::File(file) => file.name(),
-            Origin::Input(..) => INPUT.to_owned(),
+            Origin::Input(blocks, _) => blocks.input.to_string(),
         }
     }
 

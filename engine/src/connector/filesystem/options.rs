@@ -5,9 +5,11 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::partition_commit::PartitionCommit;
+use super::place::{FILE, parts};
 use super::rolling;
 use crate::connector::registry::suggest;
 use crate::format::{Compression, CsvStyle, Format};
+use crate::storage::Input;
 use crate::{Error, Result};
 
 /// The options of the connector.
@@ -67,12 +69,20 @@ pub(super) enum OnError {
 }
 
 /// The path of the standard input.
-pub(super) const INPUT_PATH: &str = "-";
+const INPUT_PATH: &str = "-";
 
-/// Tells whether a table is the standard input.
+/// Tells whether a table is the standard input or a pipe, for which it looks at the path.
 #[must_use]
 pub fn comes_once(options: &BTreeMap<String, String>) -> bool {
-    options.get("path").is_some_and(|path| path == INPUT_PATH)
+    options.get("path").is_some_and(|path| input_at(path).is_some())
+}
+
+fn input_at(url: &str) -> Option<Input> {
+    match parts(url) {
+        _ if url == INPUT_PATH => Some(Input::Standard),
+        (FILE, path, None) => Input::at(std::path::Path::new("/").join(path)),
+        _ => None,
+    }
 }
 
 /// Where files are and what is in them.
@@ -173,18 +183,19 @@ impl Options {
         self.path == INPUT_PATH
     }
 
-    /// Refuses what cannot be read.
-    pub(super) fn check_source(&self) -> Result<()> {
-        let wrong = |option: &str| {
-            let message = format!("{option} does not go with 'path' = '-', the standard input");
-            Err(Error::Invalid(message))
-        };
+    /// Returns the standard input or the pipe that the table is, if it is one.
+    ///
+    /// # Errors
+    /// `Invalid` where other options need files.
+    pub(super) fn input(&self) -> Result<Option<Input>> {
+        let Some(input) = input_at(&self.path) else { return Ok(None) };
+        let wrong =
+            |option: &str| Err(Error::Invalid(format!("{option} does not go with the {input}")));
         match () {
-            () if !self.is_input() => Ok(()),
             () if self.format == Format::Parquet => wrong("'format' = 'parquet'"),
             () if self.follow => wrong("option 'source.follow'"),
             () if self.monitor.is_some() => wrong("option 'source.monitor-interval'"),
-            () => Ok(()),
+            () => Ok(Some(input)),
         }
     }
 

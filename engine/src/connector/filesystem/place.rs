@@ -18,7 +18,7 @@ use crate::storage::Storage;
 use crate::{Error, Result};
 
 /// The scheme of files of the machine.
-const FILE: &str = "file";
+pub(super) const FILE: &str = "file";
 /// How many files are deleted at once.
 const DELETES_AT_ONCE: usize = 8;
 

@@ -9,7 +9,7 @@ use object_store::path::Path;
 
 use super::conditions::Conditions;
 use super::log_watch::LogWatch;
-use super::options::{INPUT_PATH, Options};
+use super::options::Options;
 use super::pieces::{EndedPiece, FilePieces};
 use super::place::Place;
 use super::position::Position;
@@ -21,7 +21,7 @@ use crate::connector::{
 };
 use crate::format::Format;
 use crate::graph::SourceSpec;
-use crate::storage::Storage;
+use crate::storage::{Input, Storage};
 use crate::time::ClockRef;
 use crate::{Error, Result};
 
@@ -29,6 +29,8 @@ use crate::{Error, Result};
 #[derive(Debug)]
 pub struct FilesystemSource {
     options: Options,
+    /// What it reads in place of files.
+    input: Option<Input>,
     table_schema: SchemaRef,
     schema: SchemaRef,
     conditions: Conditions,
@@ -52,12 +54,13 @@ impl FilesystemSource {
                 "files that are not parquet are not read by the filter {filter}"
             )));
         }
-        options.check_source()?;
+        let input = options.input()?;
         for field in spec.table_schema.fields() {
             options.format.check_column(field)?;
         }
         Ok(Self {
             options,
+            input,
             table_schema: Arc::clone(&spec.table_schema),
             schema: Arc::clone(&spec.schema),
             conditions: Conditions::new(&spec.filters, &spec.table_schema),
@@ -84,14 +87,14 @@ impl FilesystemSource {
             schema: &self.schema,
             conditions: &self.conditions,
         };
-        if self.options.is_input() {
+        if let Some(input) = &self.input {
             if *position != Position::default() {
                 return Err(Error::Restore {
-                    what: "the position in the standard input".to_owned(),
+                    what: format!("the position in the {input}"),
                     reason: "what was read of it does not come again".to_owned(),
                 });
             }
-            let origin = TextOrigin::Input(&self.storage);
+            let origin = TextOrigin::Input(&self.storage, input);
             let file = TextFile { origin, options: &self.options };
             return OpenFile::open_text(&file, Vec::new(), position, &wanted).await.map(Some);
         }
@@ -118,16 +121,16 @@ impl Source for FilesystemSource {
     }
 
     fn waits(&self) -> bool {
-        self.options.is_input()
+        self.input.is_some()
     }
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
         if self.options.monitor.is_some() {
             return Ok(watch::unknown(self.has_watermark));
         }
-        if self.options.is_input() {
+        if self.input.is_some() {
             let position = Position::default().print();
-            return Ok(vec![Split { id: INPUT_PATH.to_owned(), position }]);
+            return Ok(vec![Split { id: self.options.path.clone(), position }]);
         }
         let files = self.place()?.files().await?;
         let split = |file: ObjectMeta| {
@@ -148,7 +151,7 @@ impl Source for FilesystemSource {
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
         // Readers of pieces do not know how many rows the others have read.
         let is_limited = self.limit.is_some() && self.bounded();
-        if is_limited || self.options.is_input() { None } else { Some(self) }
+        if is_limited || self.input.is_some() { None } else { Some(self) }
     }
 }
 

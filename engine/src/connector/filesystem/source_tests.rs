@@ -203,11 +203,9 @@ async fn what_has_no_length_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let pipe = directory.path().join("pipe");
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    for (path, what) in [
-        (pipe.to_str().unwrap(), "is a pipe"),
-        ("/dev/zero", "is a device"),
-        ("/proc/self/status", "has a content without a length"),
-    ] {
+    for (path, what) in
+        [("/dev/zero", "is a device"), ("/proc/self/status", "has a content without a length")]
+    {
         let url = format!("file://{path}");
         let spec = spec(&[("path", &url), ("format", "csv")], schema("a INT"), schema("a INT"));
         let source = FilesystemSource::new(&spec, &context).unwrap();
@@ -223,6 +221,33 @@ async fn what_has_no_length_is_refused() {
         let error = read(&source).await.unwrap_err().to_string();
         assert_eq!(error, format!("'{}' is a pipe, only files are read", pipe.display()));
     }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_pipe_is_read_as_it_comes_and_by_one_reader() {
+    let files = Files::new(&[]);
+    let pipe = files.directory.path().join("pipe");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let url = format!("file://{}", pipe.display());
+    let source = files.source(&[("path", &url), ("format", "csv")], "a INT", "a INT");
+    let split = source.splits(1).await.unwrap().remove(0);
+    let writer = tokio::task::spawn_blocking(move || {
+        let mut writer = std::fs::File::create(pipe).unwrap();
+        writer.write_all(b"1\n2").unwrap();
+        writer
+    });
+    let mut reader = source.open(&split).await.unwrap();
+    let mut next = async || match reader.read().await.unwrap() {
+        Read::Rows(rows) => rows_as_text(&rows),
+        _ => Vec::new(),
+    };
+    assert_eq!(next().await, ["1"]);
+    let error = read(&source).await.unwrap_err().to_string();
+    assert!(error.contains("is being read already"), "{error}");
+    writer.await.unwrap().write_all(b"3").unwrap();
+    assert_eq!(next().await, ["23"]);
+    assert!(next().await.is_empty());
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use bytes::Bytes;
 use object_store::ObjectMeta;
 
-use super::blocks::{Blocks, INPUT};
+use super::blocks::Blocks;
 use super::options::Options;
 use super::place::Place;
 use super::position::Position;
@@ -17,7 +17,7 @@ use crate::format::{
     Compression, CsvDecoder, CsvStyle, Decoded, FirstRecord, Format, JsonDecoder, RECORD_BYTES_MAX,
     RecordEnds, RowDecoder, after_mark, first_record, hint, is_header,
 };
-use crate::storage::Storage;
+use crate::storage::{Input, Storage};
 use crate::{Error, Result};
 
 /// A CSV or JSON file, or a text that comes once.
@@ -29,7 +29,7 @@ pub(super) struct TextFile<'a> {
 /// Where a text comes from.
 pub(super) enum TextOrigin<'a> {
     File(&'a Place, ObjectMeta),
-    Input(&'a Storage),
+    Input(&'a Storage, &'a Input),
 }
 
 /// How the rows of a CSV file are laid out, which its first line decides: the same whenever it is
@@ -85,7 +85,7 @@ impl TextFile<'_> {
     pub(super) fn name(&self) -> String {
         match &self.origin {
             TextOrigin::File(place, meta) => place.display(&meta.location),
-            TextOrigin::Input(_) => INPUT.to_owned(),
+            TextOrigin::Input(_, input) => input.to_string(),
         }
     }
 
@@ -95,13 +95,13 @@ impl TextFile<'_> {
                 let compression = self.options.compression_of(meta.location.as_ref());
                 Blocks::of_file(place, meta.clone(), compression, content)
             }
-            TextOrigin::Input(storage) => {
+            TextOrigin::Input(storage, input) => {
                 let compression = self.options.compression.unwrap_or(Compression::None);
                 let ends = match self.options.format {
                     Format::Csv => RecordEnds::csv(&self.options.csv),
                     _ => RecordEnds::lines(),
                 };
-                Blocks::of_input(storage.take_input()?, compression, ends)
+                Blocks::of_input(storage.take_input(input)?, compression, ends)
             }
         }
     }
