@@ -9,6 +9,7 @@ mod encoder;
 mod field;
 mod json_reader;
 mod json_values;
+mod parquet_bytes;
 mod parquet_columns;
 mod parquet_condition;
 mod parquet_pruning;

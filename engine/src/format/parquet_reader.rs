@@ -6,21 +6,18 @@ use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{SchemaRef, TimeUnit};
-use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::StreamExt;
 use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt};
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::{ObjectMeta, ObjectStore};
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
     ArrowPredicateFn, ArrowReaderMetadata, ArrowReaderOptions, RowFilter, RowSelection,
 };
-use parquet::arrow::async_reader::{AsyncFileReader, ParquetRecordBatchStreamBuilder};
+use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
 use parquet::errors::{ParquetError, Result as ParquetResult};
-use parquet::file::metadata::{
-    PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
-};
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
 
+use super::parquet_bytes::ParquetBytes;
 use super::parquet_columns::{
     adapt_fields, are_same_times, as_read, has_long_times, unit_of_long_times, wanted_leaves,
 };
@@ -32,9 +29,6 @@ use crate::{Error, Result};
 
 /// What errors name the store that are about what a file consists of.
 pub(crate) const PARQUET_STORE: &str = "parquet";
-
-/// Fetches the last so many bytes of a file at once: the footer of most.
-const FOOTER_BYTES: usize = 64 << 10;
 
 /// What is decoded at a time of a column, at most, by the usual sizes of pages and dictionaries.
 const DECODED_BYTES: i64 = 2 << 20;
@@ -49,7 +43,7 @@ const PIECE_ROWS_MIN: u64 = 8 * TARGET_BATCH_ROWS as u64;
 pub(crate) struct ParquetFile {
     name: String,
     schema: SchemaRef,
-    file: Ranges,
+    file: ParquetBytes,
     metadata: ArrowReaderMetadata,
     leaves: Vec<usize>,
     /// What rows meet, and the leaves that tell.
@@ -81,7 +75,7 @@ impl ParquetFile {
         schema: &SchemaRef,
         condition: Option<Condition>,
     ) -> Result<Self> {
-        let mut file = Ranges { store, meta };
+        let mut file = ParquetBytes::new(store, meta);
         let pages =
             if condition.is_some() { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip };
         let options = ArrowReaderOptions::new().with_page_index_policy(pages);
@@ -103,6 +97,23 @@ impl ParquetFile {
         let leaves = leaves(schema)?;
         let (name, schema) = (name.to_owned(), Arc::clone(schema));
         Ok(Self { name, schema, file, metadata, leaves, condition, candidates })
+    }
+
+    /// Has each row group of some rows fetched while the one before it is decoded. Not under a condition:
+    /// which pages are needed is not known before.
+    pub(crate) fn read_ahead(&mut self, rows: &Range<u64>) {
+        if self.condition.is_some() {
+            return;
+        }
+        let metadata = self.metadata.metadata();
+        let (groups, _) = groups_of(metadata, &within(&self.candidates, rows));
+        let leaves = self.all_leaves();
+        let request = |group| {
+            let columns =
+                leaves.iter().map(|leaf| metadata.row_group(group).column(*leaf).byte_range());
+            columns.map(|(start, length)| start..start + length).collect()
+        };
+        self.file.expect(groups.into_iter().map(request));
     }
 
     /// Returns where a piece ends that begins with `row`: after some whole row groups.
@@ -129,7 +140,8 @@ impl ParquetFile {
         let chooser = self.condition.as_ref().map(|(condition, _)| Chooser::new(condition));
         let places = RowPlaces::new(candidates.clone(), chooser.as_ref());
         let rows = self.decode(&candidates, chooser).map_err(|error| opened(&self.name, error))?;
-        let held_bytes = held_bytes(self.metadata.metadata(), &self.all_leaves());
+        let held_bytes =
+            held_bytes(self.metadata.metadata(), &self.all_leaves()) + self.file.ahead_bytes();
         Ok(ParquetRows { rows, places, end, held_bytes, file: self })
     }
 
@@ -310,35 +322,4 @@ fn groups_of(
     let selection = RowSelection::from_consecutive_ranges(wanted.into_iter(), in_groups);
     let is_part = selection.row_count() < in_groups;
     (groups, is_part.then_some(selection))
-}
-
-/// Reads ranges of a file's bytes.
-#[derive(Clone)]
-struct Ranges {
-    store: Arc<dyn ObjectStore>,
-    meta: ObjectMeta,
-}
-
-impl AsyncFileReader for Ranges {
-    fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, ParquetResult<Bytes>> {
-        self.store.get_range(&self.meta.location, range).map(|bytes| Ok(bytes?)).boxed()
-    }
-
-    fn get_byte_ranges(
-        &mut self,
-        ranges: Vec<Range<u64>>,
-    ) -> BoxFuture<'_, ParquetResult<Vec<Bytes>>> {
-        async move { Ok(self.store.get_ranges(&self.meta.location, &ranges).await?) }.boxed()
-    }
-
-    fn get_metadata<'a>(
-        &'a mut self,
-        options: Option<&'a ArrowReaderOptions>,
-    ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
-        let size = self.meta.size;
-        let reader = ParquetMetaDataReader::new()
-            .with_prefetch_hint(Some(FOOTER_BYTES))
-            .with_arrow_reader_options(options);
-        async move { Ok(Arc::new(reader.load_and_finish(self, size).await?)) }.boxed()
-    }
 }

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use object_store::ObjectMeta;
+use tokio_util::task::AbortOnDropHandle;
 
+use super::options::Options;
 use super::place::Place;
 use crate::format::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
 use crate::storage::InputBlocks;
@@ -33,7 +35,8 @@ pub(super) struct Blocks {
 
 /// Where a text comes from.
 enum Origin {
-    File(Box<FileBlocks>),
+    /// With its next block, where that is being fetched.
+    File(Box<FileBlocks>, Option<Ahead>),
     /// As it comes, though only whole records: what has been read must not wait for the rest of one.
     Input(InputBlocks, WholeRecords),
 }
@@ -63,14 +66,21 @@ impl WholeRecords {
     }
 }
 
+/// A block that is fetched while the one before it is decoded, and the file after it.
+type Ahead = AbortOnDropHandle<Result<(Option<Bytes>, FileBlocks)>>;
+
 /// Fetches a file.
+#[derive(Clone)]
 struct FileBlocks {
     place: Place,
     meta: ObjectMeta,
     /// What the file keeps when it is renamed.
     identity: String,
-    /// The next byte of the file to fetch.
+    /// The etag that it has to keep, where nothing else tells it from a file that replaces it.
+    etag: Option<String>,
+    /// The next byte of the file to fetch, and the first that is not wanted.
     next: u64,
+    end: u64,
     block_bytes: u64,
 }
 
@@ -79,19 +89,22 @@ impl Blocks {
     pub(super) fn of_file(
         place: &Place,
         meta: ObjectMeta,
-        compression: Compression,
+        options: &Options,
         content: Range<u64>,
     ) -> Result<Self> {
+        let compression = options.compression_of(meta.location.as_ref());
         let (skip, left) = (content.start, content.end.saturating_sub(content.start));
         let plain = compression == Compression::None;
         let file = FileBlocks {
             identity: place.identity_of(&meta),
             place: place.clone(),
+            etag: meta.e_tag.clone().filter(|_| place.is_remote() && !options.follow),
+            end: if plain { meta.size.min(content.end) } else { meta.size },
             meta,
             next: if plain { skip } else { 0 },
             block_bytes: FIRST_BLOCK_BYTES,
         };
-        let mut blocks = Self::new(Origin::File(Box::new(file)), compression)?;
+        let mut blocks = Self::new(Origin::File(Box::new(file), None), compression)?;
         (blocks.skip, blocks.left) = (if plain { 0 } else { skip }, left);
         Ok(blocks)
     }
@@ -160,20 +173,20 @@ impl Blocks {
     /// Returns how much of the file is still to be fetched, in bytes.
     pub(super) fn unfetched_bytes(&self) -> u64 {
         match &self.origin {
-            Origin::File(file) => file.meta.size.saturating_sub(file.next).min(self.left),
+            Origin::File(file, _) => file.meta.size.saturating_sub(file.next).min(self.left),
             Origin::Input(..) => 0,
         }
     }
 
     /// Returns the bytes that are in memory of what was fetched.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.fetched_bytes
+        let is_ahead = matches!(self.origin, Origin::File(_, Some(_)));
+        self.fetched_bytes + if is_ahead { BLOCK_BYTES as usize } else { 0 }
     }
 
     async fn fetch(&mut self) -> Result<()> {
-        let wanted = if self.decompressor.is_some() { u64::MAX } else { self.left };
         let block = match &mut self.origin {
-            Origin::File(file) => file.next(wanted).await?,
+            Origin::File(file, ahead) => file.next(ahead).await?,
             Origin::Input(input, _) => input.next().await?,
         };
         if let Some(block) = block {
@@ -185,7 +198,7 @@ impl Blocks {
 
     fn name(&self) -> String {
         match &self.origin {
-            Origin::File(file) => file.name(),
+            Origin::File(file, _) => file.name(),
             Origin::Input(blocks, _) => blocks.input.to_string(),
         }
     }
@@ -218,14 +231,33 @@ impl Blocks {
 }
 
 impl FileBlocks {
-    /// Fetches the next block, of which no more than so many bytes are wanted.
-    async fn next(&mut self, wanted: u64) -> Result<Option<Bytes>> {
-        let end = self.meta.size.min(self.next.saturating_add(self.block_bytes.min(wanted)));
+    /// Returns the next block. From the second on, that after it is fetched ahead where the file is remote.
+    async fn next(&mut self, ahead: &mut Option<Ahead>) -> Result<Option<Bytes>> {
+        let is_first = self.block_bytes == FIRST_BLOCK_BYTES;
+        let block;
+        if let Some(fetch) = ahead {
+            let fetched = fetch.await.map_err(|error| Error::io("read ahead", error.into()));
+            *ahead = None;
+            (block, *self) = fetched??;
+        } else {
+            block = self.fetch().await?;
+        }
+        if self.place.is_remote() && !is_first && self.next < self.end {
+            let mut file = self.clone();
+            let fetch = tokio::spawn(async move { Ok((file.fetch().await?, file)) });
+            *ahead = Some(AbortOnDropHandle::new(fetch));
+        }
+        Ok(block)
+    }
+
+    async fn fetch(&mut self) -> Result<Option<Bytes>> {
+        let end = self.end.min(self.next.saturating_add(self.block_bytes));
         if self.next >= end {
             return Ok(None);
         }
         let block = self.place.read(&mut self.meta, &self.identity, self.next..end).await?;
-        let block = block.ok_or_else(|| self.gone())?;
+        let is_the_same = self.etag.is_none() || self.etag == self.meta.e_tag;
+        let block = block.filter(|_| is_the_same).ok_or_else(|| self.gone())?;
         self.next = end;
         self.block_bytes = BLOCK_BYTES;
         Ok(Some(block))

@@ -36,6 +36,8 @@ mod pieces_tests;
 mod place;
 mod position;
 mod reader;
+#[cfg(test)]
+mod remote_tests;
 mod rolling;
 #[cfg(test)]
 mod rolling_tests;

@@ -57,7 +57,7 @@ async fn read_with_restores(source: &FilesystemSource, bytes: usize) -> Result<V
 }
 
 /// Returns a Parquet file with row groups of so many rows.
-fn numbers(rows: i64, group: usize) -> Vec<u8> {
+pub(super) fn numbers(rows: i64, group: usize) -> Vec<u8> {
     let numbers = Arc::new(Int64Array::from_iter_values(0..rows)) as ArrayRef;
     let rows = RecordBatch::try_from_iter([("n", numbers)]).unwrap();
     let groups = WriterProperties::builder().set_max_row_group_row_count(Some(group)).build();

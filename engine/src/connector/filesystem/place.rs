@@ -62,6 +62,11 @@ impl Place {
         &self.url
     }
 
+    /// Tells whether its files may be on other machines. Those of this one are read ahead by the system.
+    pub(super) fn is_remote(&self) -> bool {
+        self.scheme != FILE
+    }
+
     /// Tells whether the path has wildcards.
     pub(super) fn is_pattern(&self) -> bool {
         self.pattern.is_some()
@@ -232,7 +237,7 @@ impl Place {
     }
 
     /// Reads a part of the file that has this identity, also where it has been renamed since it was
-    /// looked at; `file` then gets its new name. Returns `None` where it is gone.
+    /// looked at; `file` then gets its new name and etag. Returns `None` where it is gone.
     pub(super) async fn read(
         &self,
         file: &mut ObjectMeta,
@@ -246,6 +251,7 @@ impl Place {
                 |error| Error::storage(format!("read '{}'", self.display(&file.location)), error);
             match found {
                 Ok(found) if self.identity_of(&found.meta) == identity => {
+                    file.e_tag.clone_from(&found.meta.e_tag);
                     return found.bytes().await.map(Some).map_err(failed);
                 }
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}

@@ -122,7 +122,10 @@ impl OpenFile {
         let InFile::Rows(condition) = wanted.conditions.in_file(&folders)? else { return Ok(None) };
         let (assembly, in_file) = plan(&folders, wanted);
         let store = Arc::clone(&place.store);
-        let file = ParquetFile::open(store, meta, &name, &in_file, condition).await?;
+        let mut file = ParquetFile::open(store, meta, &name, &in_file, condition).await?;
+        if place.is_remote() {
+            file.read_ahead(&(position.row..position.end()));
+        }
         Ok(Some(Self::new(name, assembly, Opened::Parquet(Arc::new(file)), wanted)))
     }
 

@@ -92,8 +92,7 @@ impl TextFile<'_> {
     fn blocks(&self, content: Range<u64>) -> Result<Blocks> {
         match &self.origin {
             TextOrigin::File(place, meta) => {
-                let compression = self.options.compression_of(meta.location.as_ref());
-                Blocks::of_file(place, meta.clone(), compression, content)
+                Blocks::of_file(place, meta.clone(), self.options, content)
             }
             TextOrigin::Input(storage, input) => {
                 let compression = self.options.compression.unwrap_or(Compression::None);
