@@ -22,6 +22,8 @@ use crate::job::{
 const COMMIT_RETRIES_MAX: u32 = 3;
 /// How much longer each pause before that is than the one before.
 const COMMIT_PAUSE: Duration = Duration::from_millis(200);
+/// With so many splits for each subtask, workers get about the same without cutting any.
+const SPLITS_PER_SUBTASK: usize = 4;
 
 /// The sinks of a job that are tables. They remember from one commit to the next what they know of
 /// their table.
@@ -211,7 +213,14 @@ async fn list_splits(
     for stage in &graph.stages {
         let Some(spec) = &stage.source else { continue };
         let source = source_of(spec, &shared.connectors, &memory)?;
-        let found = source.splits(stage.parallelism).await?;
+        let mut found = source.splits(stage.parallelism).await?;
+        // Under a watermark the rows of a later part would wait in state for all that is before it.
+        let is_ordered = spec.watermark.is_some() || graph.shows_order(stage.id);
+        let are_few = found.len() < SPLITS_PER_SUBTASK * stage.parallelism;
+        if are_few && !is_ordered && shared.workers.staying().len() > 1 {
+            let parts = found.into_iter().map(|split| source.cut(split, stage.parallelism));
+            found = futures::future::try_join_all(parts).await?.concat();
+        }
         splits.insert(stage.id, found.into_iter().map(SplitState::unread).collect());
     }
     Ok(splits)

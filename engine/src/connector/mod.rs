@@ -64,6 +64,15 @@ pub trait Source: Debug + Send + Sync {
     /// `Storage` or `Invalid` where there is nothing to read.
     async fn splits(&self, parallelism: usize) -> Result<Vec<Split>>;
 
+    /// Cuts a split that has not been read into at most so many, for subtasks that share no process. It stays
+    /// whole where that would take reading it.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    async fn cut(&self, split: Split, _parts: usize) -> Result<Vec<Split>> {
+        Ok(vec![split])
+    }
+
     /// Tells whether a read that is not answered means that there are no rows for now: those of a pipe are
     /// still to be made, those of a file are not.
     fn waits(&self) -> bool {

@@ -118,14 +118,26 @@ impl ParquetFile {
 
     /// Returns where a piece ends that begins with `row`: after some whole row groups.
     pub(crate) fn piece_end(&self, row: u64) -> u64 {
-        let metadata = self.metadata.metadata();
-        let groups = metadata.row_groups().iter();
+        self.group_end(row + PIECE_ROWS_MIN)
+    }
+
+    /// Divides the rows into at most so many parts of whole row groups.
+    pub(crate) fn parts(&self, count: usize) -> Vec<Range<u64>> {
+        let (rows, count) = (self.num_rows(), count as u64);
+        let mut ends: Vec<_> =
+            (1..=count).map(|part| self.group_end(rows * part / count)).collect();
+        ends.dedup();
+        ends.into_iter().scan(0, |start, end| Some(std::mem::replace(start, end)..end)).collect()
+    }
+
+    /// Returns the first end of a row group that is not before a row.
+    fn group_end(&self, row: u64) -> u64 {
+        let groups = self.metadata.metadata().row_groups().iter();
         let mut ends = groups.scan(0, |end, group| {
             *end += group.num_rows() as u64;
             Some(*end)
         });
-        let end = ends.find(|end| *end >= row + PIECE_ROWS_MIN);
-        end.unwrap_or_else(|| self.num_rows())
+        ends.find(|end| *end >= row).unwrap_or_else(|| self.num_rows())
     }
 
     /// Returns the number of all rows.

@@ -141,3 +141,20 @@ proptest! {
         })?;
     }
 }
+
+#[tokio::test]
+async fn a_parquet_file_is_cut_for_several_workers() {
+    for (rows, parts, expected) in
+        [(950, 3, &[400, 300, 250][..]), (150, 4, &[100, 50]), (0, 2, &[0])]
+    {
+        let files = Files::new(&[("t/x.parquet", &numbers(rows, 100))]);
+        let source = files.source(PARQUET, "n BIGINT", "n BIGINT");
+        let whole = source.splits(1).await.unwrap().remove(0);
+        let mut found = Vec::new();
+        for part in source.cut(whole, parts).await.unwrap() {
+            found.push(read_split(&source, &part).await.unwrap());
+        }
+        assert_eq!(found.iter().map(Vec::len).collect::<Vec<_>>(), expected);
+        assert_eq!(found.concat(), read(&source).await.unwrap());
+    }
+}

@@ -13,7 +13,7 @@ use super::options::Options;
 use super::pieces::{EndedPiece, FilePieces};
 use super::place::Place;
 use super::position::Position;
-use super::reader::{EndedReader, FileReader, OpenFile, Wanted};
+use super::reader::{EndedReader, FileReader, OpenFile, Opened, Wanted};
 use super::text_reader::{TextFile, TextOrigin};
 use super::watch::{self, FolderWatch, Pace};
 use crate::connector::{
@@ -138,6 +138,20 @@ impl Source for FilesystemSource {
             Split { id: file.location.into(), position }
         };
         Ok(files.into_iter().map(split).collect())
+    }
+
+    async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {
+        if self.options.format != Format::Parquet || !self.bounded() {
+            return Ok(vec![split]);
+        }
+        let whole = Position::parse(&split.position)?;
+        let opened = self.open_file(&split, &whole).await?.map(|file| file.rows);
+        let Some(Opened::Parquet(file)) = opened else { return Ok(vec![split]) };
+        let part = |rows: std::ops::Range<u64>| {
+            let position = Position { row: rows.start, until: Some(rows.end), ..whole.clone() };
+            Split { id: split.id.clone(), position: position.print() }
+        };
+        Ok(file.parts(parts).into_iter().map(part).collect())
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
