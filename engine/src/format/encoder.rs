@@ -19,6 +19,10 @@ use crate::{Error, Result};
 const GROUP_ROWS: usize = 256 << 10;
 /// Bytes of a row group, where its rows are wide.
 const GROUP_BYTES: usize = 32 << 20;
+/// What is kept for the footer of each column of each row group, in bytes: statistics and indexes.
+const CHUNK_FOOTER_BYTES: usize = 1 << 10;
+/// The buffer of a Parquet writer, in bytes.
+const BUFFER_BYTES: usize = 8 << 10;
 
 /// Encodes the rows of one file.
 pub(crate) struct Encoder(Kind);
@@ -83,6 +87,14 @@ impl Encoder {
             Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.held_bytes(),
             Kind::Parquet(writer) => writer.memory_size() as u64,
         }
+    }
+
+    /// Returns an estimate of what it holds until the file ends, in bytes.
+    pub(crate) fn footer_bytes(&self) -> usize {
+        let Kind::Parquet(writer) = &self.0 else { return 0 };
+        let groups = writer.flushed_row_groups();
+        let chunks = groups.first().map_or(0, |group| group.num_columns() * groups.len());
+        BUFFER_BYTES + chunks * CHUNK_FOOTER_BYTES
     }
 
     /// Frees what it holds and returns its bytes. More rows may follow.

@@ -61,9 +61,20 @@ impl Part {
         self.content.send_whole_parts(spool).await
     }
 
+    /// Returns what stays in memory until it is closed, in bytes.
+    pub(super) fn footer_bytes(&self) -> usize {
+        self.encoder.footer_bytes()
+    }
+
+    /// Frees what it takes to encode more rows.
+    pub(super) fn free_encoder(&mut self) -> Result<()> {
+        self.content.push(self.encoder.flush()?);
+        Ok(())
+    }
+
     /// Frees its memory.
     pub(super) async fn put_away(&mut self, spool: &mut Spool) -> Result<()> {
-        self.content.push(self.encoder.flush()?);
+        self.free_encoder()?;
         self.content.put_away(spool).await
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
@@ -28,6 +29,11 @@ pub(super) const STAGING: &str = "_staging";
 /// How much a writer holds in memory of all its open files. Beyond it they wait on the disk of the
 /// machine, half of it at a time: less memory means more ways to the disk, and smaller row groups.
 const HELD_BYTES_MAX: u64 = 32 << 20;
+/// How many files keep their encoders between two writes. With more, rows are gathered first: an encoder takes
+/// more memory and time than the few rows that a batch has for it.
+const ENCODERS_MAX: usize = 64;
+/// How much is gathered then, in bytes.
+const GATHERED_BYTES: usize = 8 << 20;
 /// How many files are ended side by side: with each comes a wait for its store.
 const CLOSED_AT_ONCE: usize = 8;
 
@@ -110,6 +116,9 @@ pub(super) struct TableWriter {
     /// The files that are being written, by folder.
     parts: BTreeMap<String, Part>,
     spool: Spool,
+    /// Rows that are in no file yet, and their bytes.
+    gathered: Vec<RecordBatch>,
+    gathered_bytes: usize,
     closed: Vec<Staged>,
     /// The number of files begun.
     begun: u64,
@@ -133,9 +142,30 @@ impl TableWriter {
             names,
             parts: BTreeMap::new(),
             spool: Spool::default(),
+            gathered: Vec::new(),
+            gathered_bytes: 0,
             closed: Vec::new(),
             begun: 0,
         })
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.parts.len() > ENCODERS_MAX
+    }
+
+    async fn write_gathered(&mut self) -> Result<()> {
+        self.gathered_bytes = 0;
+        let rows = match &*std::mem::take(&mut self.gathered) {
+            [] => return Ok(()),
+            [rows] => rows.clone(),
+            several => concat_batches(&self.schema, several)
+                .map_err(|error| Error::compute("write rows into a table", error))?,
+        };
+        for (folder, rows) in self.partitioner.split(&rows)? {
+            self.write_part(folder, &rows).await?;
+        }
+        let is_much = self.parts.len() > 1 && self.held_bytes() > HELD_BYTES_MAX;
+        if is_much { self.put_away().await } else { Ok(()) }
     }
 
     async fn write_part(&mut self, folder: String, rows: &RecordBatch) -> Result<()> {
@@ -144,10 +174,14 @@ impl TableWriter {
             let part = self.begin(&folder)?;
             self.parts.insert(folder.clone(), part);
         }
+        let is_crowded = self.is_crowded();
         let Some(part) = self.parts.get_mut(&folder) else {
             return Err(Error::Internal("a file that was just begun is gone".to_owned()));
         };
         part.write(rows, &self.spool).await?;
+        if is_crowded {
+            part.free_encoder()?;
+        }
         if part.bytes() >= self.options.file_bytes {
             self.close(vec![folder]).await?;
         }
@@ -227,11 +261,11 @@ impl SinkWriter for TableWriter {
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec())
             .map_err(|error| Error::compute("write rows into a table", error))?;
         self.close_old().await?;
-        for (folder, rows) in self.partitioner.split(&rows)? {
-            self.write_part(folder, &rows).await?;
-        }
-        let is_much = self.parts.len() > 1 && self.held_bytes() > HELD_BYTES_MAX;
-        if is_much { self.put_away().await } else { Ok(()) }
+        // With the texts of rows that were left out, which a view keeps.
+        self.gathered_bytes += rows.get_array_memory_size();
+        self.gathered.push(rows);
+        let waits = self.is_crowded() && self.gathered_bytes < GATHERED_BYTES;
+        if waits { Ok(()) } else { self.write_gathered().await }
     }
 
     async fn prepare(
@@ -239,6 +273,7 @@ impl SinkWriter for TableWriter {
         _epoch: Epoch,
         watermark: Option<Watermark>,
     ) -> Result<Vec<Committable>> {
+        self.write_gathered().await?;
         self.close(self.parts.keys().cloned().collect()).await?;
         let closed = std::mem::take(&mut self.closed);
         let mut ready: Vec<_> = closed.iter().map(Staged::to_committable).collect();
@@ -249,7 +284,8 @@ impl SinkWriter for TableWriter {
     }
 
     fn memory_bytes(&self) -> usize {
-        usize::try_from(self.held_bytes()).unwrap_or(usize::MAX)
+        let footers: usize = self.parts.values().map(Part::footer_bytes).sum();
+        self.held_bytes() as usize + footers + self.gathered_bytes
     }
 
     async fn flush(&mut self) -> Result<()> {
