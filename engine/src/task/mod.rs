@@ -7,6 +7,7 @@
 mod chain;
 mod channel;
 mod gate;
+mod inlet;
 mod local;
 mod metrics;
 mod outlet;

@@ -1,21 +1,20 @@
 //! The loop of one task.
 
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::chain::{Chain, Ports};
-use super::gate::{Event, Gate};
+use super::chain::Chain;
+use super::gate::Event;
+use super::inlet::{Happening, Inlet, Order, open_inlet};
 use super::outlet::Outlet;
 use super::output::FlushWhen;
-use super::source::{SourceDriver, SourceEvent};
+use super::source::SourceEvent;
 use super::{Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
-use crate::batch_query::source_of;
-use crate::graph::Stage;
 use crate::hash::key_groups_of;
 use crate::memory::{Holding, MemoryBudget};
 use crate::operator::OperatorContext;
@@ -98,29 +97,7 @@ async fn run_to_end(
     }
 }
 
-/// What a source is told to do.
-enum Order {
-    /// Send this barrier.
-    Barrier(Epoch),
-    /// End where it is.
-    End,
-}
-
 type Orders = mpsc::UnboundedReceiver<Order>;
-
-enum Happening {
-    Order(Order),
-    Input(Event),
-    InputEnded,
-    Source(SourceEvent),
-    /// A deadline has come.
-    Tick,
-}
-
-enum Inlet {
-    Gate(Gate),
-    Source(Box<SourceDriver>),
-}
 
 /// The time of day, which operators go by, and that of waiting.
 #[derive(Debug, Clone, Copy)]
@@ -442,48 +419,6 @@ impl Running {
             self.metrics.skipped_rows.store(source.skipped_rows(), Ordering::Relaxed);
         }
     }
-}
-
-impl Inlet {
-    /// Returns the bytes that wait to be read, and what they are called.
-    fn memory(&self) -> Holding {
-        match self {
-            Self::Gate(gate) => ("Exchange", gate.queued_bytes()),
-            Self::Source(source) => ("Source", source.memory_bytes()),
-        }
-    }
-
-    fn is_source(&self) -> bool {
-        matches!(self, Self::Source(..))
-    }
-
-    /// Returns the next event. Dropping the future before it is done loses nothing.
-    async fn next(&mut self, ports: Ports) -> Result<Happening> {
-        match self {
-            Self::Gate(gate) => {
-                let event = poll_fn(|context| gate.poll_next(context, ports)).await?;
-                Ok(match event {
-                    Event::Ended => Happening::InputEnded,
-                    event => Happening::Input(event),
-                })
-            }
-            Self::Source(source) => source.next().await.map(Happening::Source),
-        }
-    }
-}
-
-fn open_inlet(task: &mut Task, stage: &Stage, context: &OperatorContext) -> Result<Inlet> {
-    let clock = Arc::clone(&task.connectors.clock);
-    let Some(spec) = &stage.source else {
-        return Ok(Inlet::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)));
-    };
-    let source = source_of(spec, &task.connectors, &task.memory)?;
-    let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
-    let splits = std::mem::take(&mut task.splits);
-    let idle_timeout = task.graph.settings.idle_timeout;
-    let driver = SourceDriver::new(source, clock, splits, prepare, spec, idle_timeout)
-        .staying_open(task.graph.stays_open(stage.id));
-    Ok(Inlet::Source(Box::new(driver)))
 }
 
 async fn sleep_until(clock: &ClockRef, deadline: Option<Instant>) {

@@ -11,7 +11,7 @@ use super::*;
 use crate::connector::{ConnectorContext, Split, SplitState};
 use crate::graph::{
     ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning,
-    SourceSpec, WatermarkSpec,
+    SourceSpec, Stage, WatermarkSpec,
 };
 use crate::storage::Storage;
 use crate::task::{Message, OutputChannels, Receiver, TaskId, TaskSplits, channel};
