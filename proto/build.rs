@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "chunks.proto",
     "client.proto",
     "files.proto",
@@ -12,6 +12,7 @@ const FILES: [&str; 10] = [
     "master.proto",
     "masters.proto",
     "membership.proto",
+    "monitor.proto",
     "worker.proto",
 ];
 

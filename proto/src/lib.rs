@@ -8,6 +8,7 @@
 //! - [`files`][]: SDFS, the distributed file system
 //! - [`chunks`]: the chunks of files, on the disks of all nodes
 //! - [`logs`]: what nodes have logged, for people
+//! - [`monitor`]: what nodes and their tasks measure
 //! - [`log`], [`masters`]: the replicated log of the masters, and what they tell each other
 
 macro_rules! generated {
@@ -43,6 +44,8 @@ generated! {
     masters = "rainstorm.masters.v1";
     /// Who is in the cluster.
     membership = "rainstorm.membership.v1";
+    /// Measures of tasks and nodes.
+    monitor = "rainstorm.monitor.v1";
     /// Workers, for the master and for each other.
     worker = "rainstorm.worker.v1";
 }

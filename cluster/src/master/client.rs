@@ -84,8 +84,9 @@ impl ClientService for ClientFacing {
         &self,
         request: Request<ListJobsRequest>,
     ) -> Result<Response<ListJobsReply>, Status> {
-        let ListJobsRequest { name } = request.into_inner();
-        let mut jobs = leading(&self.0)?.jobs.list();
+        let ListJobsRequest { name, with_tasks } = request.into_inner();
+        let all = &leading(&self.0)?.jobs;
+        let mut jobs = if with_tasks { all.list_with_tasks() } else { all.list() };
         jobs.retain(|job| name.is_empty() || job.id == name || job.name == name);
         let left_out = leave_out(&mut jobs, JOBS_BYTES);
         Ok(Response::new(ListJobsReply { jobs, left_out }))

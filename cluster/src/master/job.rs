@@ -8,6 +8,7 @@ use rainstorm_engine::time::TimestampMs;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_proto::client;
 use rainstorm_proto::master::Progress;
+use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker as wire;
 use tokio::sync::{mpsc, watch};
 
@@ -45,6 +46,8 @@ struct Seen {
     run: u64,
     started_ms: TimestampMs,
     progress: BTreeMap<WorkerId, Progress>,
+    /// By stage and subtask.
+    tasks: BTreeMap<(u32, u32), TaskMeasures>,
     ended_ms: TimestampMs,
     epoch: u64,
     slots: BTreeMap<WorkerId, usize>,
@@ -237,6 +240,7 @@ impl Job {
         (seen.slots, seen.counts) = (slots, counts);
         if seen.attempt.replace(attempt) != Some(attempt) {
             seen.progress.clear();
+            seen.tasks.clear();
         }
     }
 
@@ -283,6 +287,15 @@ impl Job {
 
     pub(super) fn progressed(&self, worker: WorkerId, progress: Progress) {
         self.seen().progress.insert(worker, progress);
+    }
+
+    pub(super) fn measured(&self, tasks: Vec<TaskMeasures>) {
+        self.seen().tasks.extend(tasks.into_iter().map(|task| ((task.stage, task.subtask), task)));
+    }
+
+    /// Returns what was last reported of each task.
+    pub(super) fn tasks(&self) -> Vec<TaskMeasures> {
+        self.seen().tasks.values().cloned().collect()
     }
 
     /// Adds up what the workers last reported.
@@ -339,6 +352,7 @@ impl Job {
             last_restart: seen.restarts.1.clone(),
             checkpoints: seen.checkpoints.iter().cloned().collect(),
             parallelism,
+            tasks: Vec::new(),
             generation: seen.attempt.map_or(0, |(generation, _)| generation.0),
             attempt: seen.attempt.map_or(0, |(_, attempt)| attempt.0),
         }

@@ -189,7 +189,16 @@ impl Jobs {
 
     /// Lists all jobs, newest first.
     pub(super) fn list(&self) -> Vec<client::Job> {
-        let mut jobs: Vec<_> = self.lock().iter().rev().map(|job| job.describe()).collect();
+        self.list_by(Job::describe)
+    }
+
+    /// Lists them with the measures of their tasks.
+    pub(super) fn list_with_tasks(&self) -> Vec<client::Job> {
+        self.list_by(|job| client::Job { tasks: job.tasks(), ..job.describe() })
+    }
+
+    fn list_by(&self, describe: fn(&Job) -> client::Job) -> Vec<client::Job> {
+        let mut jobs: Vec<_> = self.lock().iter().rev().map(|job| describe(job)).collect();
         let past = self.past();
         // One that goes on here is not told of twice.
         let gone: Vec<_> = past

@@ -71,6 +71,7 @@ impl MasterService for WorkerFacing {
         if let Some(progress) = request.progress {
             job.progressed(worker.clone(), progress);
         }
+        job.measured(request.tasks);
         if let Some(Report::Snapshot(snapshot)) = &request.report {
             job.checkpoint_aligned(snapshot.epoch, snapshot.alignment_ms);
         }

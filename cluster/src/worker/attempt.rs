@@ -15,6 +15,7 @@ use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_engine::task::{
     self, ChannelId, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
 };
+use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker as proto;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -25,7 +26,7 @@ use tracing::Instrument as _;
 
 use super::deploy::{Deployment, Outgoing};
 use super::results::Item;
-use super::{AttemptId, Shared, identity, reporter, span};
+use super::{AttemptId, Shared, identity, progress, reporter, span};
 use crate::exchange::{Encoder, send_channel};
 use crate::job::Trigger;
 
@@ -149,6 +150,15 @@ impl Attempt {
 
     pub(super) fn metrics(&self) -> &BTreeMap<TaskId, Arc<TaskMetrics>> {
         &self.metrics
+    }
+
+    /// Returns what each task has done so far.
+    pub(super) fn measures(&self) -> Vec<TaskMeasures> {
+        let of_task = |(task, metrics): (&TaskId, &Arc<TaskMetrics>)| {
+            let stage = self.graph.stage(task.stage);
+            progress::measures(&self.shared.config.id, stage, task.subtask, metrics)
+        };
+        self.metrics.iter().map(of_task).collect()
     }
 
     pub(super) fn memory(&self) -> &MemoryBudget {

@@ -1,4 +1,4 @@
-//! What the tasks of an attempt have done so far, as one message.
+//! What the tasks of an attempt have done so far.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::{TaskId, TaskMetrics};
+use rainstorm_engine::task::{Activity, Meter, TaskId, TaskMetrics};
 use rainstorm_proto::master::Progress;
+use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
 /// Adds up the counters of tasks.
 pub(super) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetrics>>) -> Progress {
@@ -16,7 +17,7 @@ pub(super) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetric
         let stage = graph.stage(task.stage);
         counts += counts_of_job(stage, counters.counts());
         if stage.source.as_ref().is_some_and(|source| source.watermark.is_some()) {
-            let mark = counters.watermark_ms.load(Relaxed);
+            let mark = counters.inlet.watermark_ms.load(Relaxed);
             watermark = Some(watermark.map_or(mark, |lowest: i64| lowest.min(mark)));
         }
     }
@@ -38,4 +39,44 @@ pub(super) fn counts_of_job(stage: &Stage, counts: Counts) -> Counts {
 pub(super) fn to_wire(counts: Counts) -> Progress {
     let Counts { rows_in, rows_out, late_rows, untimed_rows, skipped_rows } = counts;
     Progress { rows_in, rows_out, late_rows, untimed_rows, skipped_rows, ..Progress::default() }
+}
+
+/// Reads the measures of a task on the worker `node`.
+pub(super) fn measures(
+    node: &str,
+    stage: &Stage,
+    subtask: usize,
+    metrics: &TaskMetrics,
+) -> TaskMeasures {
+    let ns = |activity| metrics.times.total(activity).as_nanos() as u64;
+    let Counts { rows_in, rows_out, .. } = metrics.counts();
+    TaskMeasures {
+        stage: stage.id.0,
+        subtask: subtask as u32,
+        node: node.to_owned(),
+        busy_ns: ns(Activity::Busy),
+        idle_ns: ns(Activity::Idle),
+        back_pressured_ns: ns(Activity::BackPressured),
+        operators: stage.operator_names().zip(metrics.meters(stage)).map(of_operator).collect(),
+        rows_in,
+        rows_out,
+    }
+}
+
+fn of_operator((name, meter): (&str, &Meter)) -> OperatorMeasures {
+    // Operators that delay a watermark move the first and the last one a little.
+    let is_a_time = |ms: &i64| (i64::MIN / 2..i64::MAX / 2).contains(ms);
+    OperatorMeasures {
+        name: name.to_owned(),
+        rows_in: meter.input.rows.load(Relaxed),
+        rows_out: meter.output.rows.load(Relaxed),
+        batches_in: meter.input.batches.load(Relaxed),
+        batches_out: meter.output.batches.load(Relaxed),
+        bytes_in: meter.input.bytes.load(Relaxed),
+        bytes_out: meter.output.bytes.load(Relaxed),
+        busy_ns: meter.busy_ns.load(Relaxed),
+        late_rows: meter.late_rows.load(Relaxed),
+        state_bytes: meter.state_bytes.load(Relaxed),
+        watermark_ms: Some(meter.watermark_ms.load(Relaxed)).filter(is_a_time),
+    }
 }

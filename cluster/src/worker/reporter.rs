@@ -257,6 +257,7 @@ impl Reporter {
             worker_id: self.shared.config.id.clone(),
             attempt: Some(self.attempt.to_wire()),
             progress: Some(progress),
+            tasks: self.attempt.measures(),
             report,
         };
         let clock = &self.shared.config.connectors.clock;

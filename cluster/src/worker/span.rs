@@ -14,9 +14,6 @@ pub(super) fn of_task(id: &AttemptId, stage: &Stage, subtask: usize) -> Span {
 
 /// Names what the tasks of a stage do, as EXPLAIN does.
 fn operators(stage: &Stage) -> String {
-    let mut names = Vec::new();
-    names.extend(stage.source.as_ref().map(|_| "Source"));
-    names.extend(stage.chain.iter().map(|operator| operator.spec.name()));
-    names.extend(stage.sink.as_ref().map(|_| "Sink"));
+    let names: Vec<_> = stage.operator_names().collect();
     names.join(&OPERATOR_SEPARATOR.to_string())
 }

@@ -1,6 +1,14 @@
 //! What operators are called.
 
-use super::{AggregatePhase, OperatorSpec};
+use super::{AggregatePhase, OperatorSpec, Stage};
+
+impl Stage {
+    /// Names its source, its operators and its sink, in the order in which rows pass them.
+    pub fn operator_names(&self) -> impl Iterator<Item = &'static str> {
+        let chain = self.chain.iter().map(|operator| operator.spec.name());
+        self.source.iter().map(|_| "Source").chain(chain).chain(self.sink.iter().map(|_| "Sink"))
+    }
+}
 
 impl OperatorSpec {
     /// Returns the operator's name, the same in EXPLAIN, metrics and logs.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
+use super::Meter;
 use crate::batch::Batch;
 use crate::function;
 use crate::graph::OperatorNode;
@@ -37,6 +39,7 @@ struct Link {
     output: Output,
     /// The watermark of the output.
     watermark: Watermark,
+    meter: Arc<Meter>,
 }
 
 impl Chain {
@@ -54,9 +57,20 @@ impl Chain {
                 operator.restore(&StateReader::new(tables, context.key_groups.clone()))?;
             }
             let output = Output::of(operator.name(), Arc::clone(memory));
-            links.push(Link { id: node.id, operator, output, watermark: Watermark::MIN });
+            links.push(Link {
+                id: node.id,
+                operator,
+                output,
+                watermark: Watermark::MIN,
+                meter: Arc::default(),
+            });
         }
         Ok(Self { links, follows_clock: nodes.iter().any(|node| node.spec.follows_clock()) })
+    }
+
+    /// Returns what measures each operator.
+    pub(crate) fn meters(&self) -> Vec<Arc<Meter>> {
+        self.links.iter().map(|link| Arc::clone(&link.meter)).collect()
     }
 
     /// Returns the input ports whose rows may be pushed now.
@@ -114,7 +128,7 @@ impl Chain {
         emitted: &mut Vec<Batch>,
     ) -> Result<()> {
         let Some((first, rest)) = self.links.split_first_mut() else { return Ok(()) };
-        first.operator.end(port, &mut first.output)?;
+        first.meter.time(|| first.operator.end(port, &mut first.output))?;
         drain(first, rest, now, emitted)
     }
 
@@ -123,7 +137,7 @@ impl Chain {
     pub(crate) fn end_rest(&mut self, now: TimestampMs, emitted: &mut Vec<Batch>) -> Result<()> {
         for index in 1..self.links.len() {
             let Some((link, rest)) = self.links[index..].split_first_mut() else { continue };
-            link.operator.end(0, &mut link.output)?;
+            link.meter.time(|| link.operator.end(0, &mut link.output))?;
             drain(link, rest, now, emitted)?;
         }
         Ok(())
@@ -153,7 +167,7 @@ impl Chain {
         let mut snapshot = TaskSnapshot::default();
         for link in &mut self.links {
             let mut writer = StateWriter::new(memory.hold(link.operator.name(), 0)?);
-            link.operator.snapshot(&mut writer)?;
+            link.meter.time(|| link.operator.snapshot(&mut writer))?;
             let (tables, hold) = writer.finish();
             if !tables.is_empty() {
                 snapshot.operators.insert(link.id, tables);
@@ -163,9 +177,13 @@ impl Chain {
         Ok(snapshot)
     }
 
-    /// Returns what each operator holds.
+    /// Returns what each operator holds, and has its meter show that.
     pub(crate) fn memory(&self) -> impl Iterator<Item = Holding> {
-        self.links.iter().map(|link| (link.operator.name(), link.operator.memory_bytes()))
+        self.links.iter().map(|link| {
+            let bytes = link.operator.memory_bytes();
+            link.meter.state_bytes.store(bytes as u64, Relaxed);
+            (link.operator.name(), bytes)
+        })
     }
 
     /// Returns the number of rows dropped for being late.
@@ -191,11 +209,12 @@ impl Chain {
         for index in 0..self.links.len() {
             let Some((link, rest)) = self.links[index..].split_first_mut() else { continue };
             let (operator, output) = (link.operator.as_mut(), &mut link.output);
-            let passed_on =
-                watermark.map(|watermark| operator.watermark(watermark, output)).transpose()?;
-            let own = call(operator, output)?;
+            let reached = link.meter.time(|| -> Result<_> {
+                let passed_on = watermark.map(|watermark| operator.watermark(watermark, output));
+                Ok(passed_on.transpose()?.max(call(operator, output)?))
+            })?;
             drain(link, rest, now, emitted)?;
-            watermark = link.rise(passed_on.max(own));
+            watermark = link.rise(reached);
         }
         Ok(watermark)
     }
@@ -206,6 +225,7 @@ impl Link {
     fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
         let risen = to.filter(|watermark| *watermark > self.watermark)?;
         self.watermark = risen;
+        self.meter.watermark_ms.store(risen.0, Relaxed);
         Some(risen)
     }
 }
@@ -221,7 +241,10 @@ fn feed(
         emitted.push(batch);
         return Ok(());
     };
-    function::at(now, || first.operator.process(port, batch, now, &mut first.output))?;
+    let Link { operator, output, meter, .. } = first;
+    meter.input.count(&batch);
+    meter.time(|| function::at(now, || operator.process(port, batch, now, output)))?;
+    meter.late_rows.store(operator.late_rows(), Relaxed);
     drain(first, rest, now, emitted)
 }
 
@@ -233,6 +256,7 @@ fn drain(
     emitted: &mut Vec<Batch>,
 ) -> Result<()> {
     for batch in link.output.drain() {
+        link.meter.output.count(&batch);
         feed(rest, 0, batch, now, emitted)?;
     }
     Ok(())

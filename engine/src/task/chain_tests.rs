@@ -108,6 +108,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         operator: Box::new(Gathers { name, told: told.clone(), rows: Vec::new(), late_by, timer }),
         output: Output::default(),
         watermark: Watermark::MIN,
+        meter: Arc::default(),
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];
     Chain { links, follows_clock: false }

@@ -3,10 +3,10 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use super::Task;
 use super::chain::{Chain, Ports};
 use super::gate::{Event, Gate};
 use super::source::{SourceDriver, SourceEvent};
+use super::{Meter, Task};
 use crate::batch_query::source_of;
 use crate::graph::Stage;
 use crate::memory::Holding;
@@ -49,7 +49,7 @@ impl Inlet {
     }
 
     /// Returns the next event. Dropping the future before it is done loses nothing.
-    pub(super) async fn next(&mut self, ports: Ports) -> Result<Happening> {
+    pub(super) async fn next(&mut self, ports: Ports, meter: &Meter) -> Result<Happening> {
         match self {
             Self::Gate(gate) => {
                 let event = poll_fn(|context| gate.poll_next(context, ports)).await?;
@@ -58,7 +58,7 @@ impl Inlet {
                     event => Happening::Input(event),
                 })
             }
-            Self::Source(source) => source.next().await.map(Happening::Source),
+            Self::Source(source) => meter.time_polls(source.next()).await.map(Happening::Source),
         }
     }
 }

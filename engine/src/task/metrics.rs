@@ -1,51 +1,49 @@
 //! What a task counts while it runs.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 
+use super::{Meter, Stopwatch};
+use crate::graph::Stage;
 use crate::state::Counts;
 
-/// Counters of one task, written by it and read by anyone. All start at zero, the watermark at
-/// `i64::MIN`.
-#[derive(Debug)]
+/// Counters of one task, written by it and read by anyone.
+#[derive(Debug, Default)]
 pub struct TaskMetrics {
-    /// Rows taken from the source or the input channels.
-    pub rows_in: AtomicU64,
-    /// Rows given to the sink or the output channels (once per edge).
-    pub rows_out: AtomicU64,
     /// Rows dropped for being late.
     pub late_rows: AtomicU64,
     /// Rows dropped for having no event time.
     pub untimed_rows: AtomicU64,
     /// Malformed rows that were skipped.
     pub skipped_rows: AtomicU64,
-    /// Bytes of state held.
-    pub state_bytes: AtomicUsize,
-    /// The task's watermark, in milliseconds.
-    pub watermark_ms: AtomicI64,
-}
-
-impl Default for TaskMetrics {
-    fn default() -> Self {
-        Self {
-            rows_in: AtomicU64::new(0),
-            rows_out: AtomicU64::new(0),
-            late_rows: AtomicU64::new(0),
-            untimed_rows: AtomicU64::new(0),
-            skipped_rows: AtomicU64::new(0),
-            state_bytes: AtomicUsize::new(0),
-            watermark_ms: AtomicI64::new(i64::MIN),
-        }
-    }
+    /// What its time goes into.
+    pub times: Stopwatch,
+    /// Of its source or its input channels; their watermark is the task's.
+    pub inlet: Meter,
+    /// Of the operators of its chain, once it has begun.
+    pub(super) chain: OnceLock<Vec<Arc<Meter>>>,
+    /// Of its sink or its output channels.
+    pub outlet: Meter,
 }
 
 impl TaskMetrics {
+    /// Returns the meters of a task of `stage`, in the order of [`Stage::operator_names`]; none before it
+    /// has begun.
+    #[must_use]
+    pub fn meters(&self, stage: &Stage) -> Vec<&Meter> {
+        let Some(chain) = self.chain.get() else { return Vec::new() };
+        let source = stage.source.iter().map(|_| &self.inlet);
+        let sink = stage.sink.iter().map(|_| &self.outlet);
+        source.chain(chain.iter().map(AsRef::as_ref)).chain(sink).collect()
+    }
+
     /// Returns what was counted so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         Counts {
-            rows_in: self.rows_in.load(Relaxed),
-            rows_out: self.rows_out.load(Relaxed),
+            rows_in: self.inlet.output.rows.load(Relaxed),
+            rows_out: self.outlet.input.rows.load(Relaxed),
             late_rows: self.late_rows.load(Relaxed),
             untimed_rows: self.untimed_rows.load(Relaxed),
             skipped_rows: self.skipped_rows.load(Relaxed),

@@ -9,6 +9,7 @@ mod channel;
 mod gate;
 mod inlet;
 mod local;
+mod meter;
 mod metrics;
 mod outlet;
 mod output;
@@ -16,6 +17,7 @@ mod pool;
 mod run;
 mod source;
 mod split;
+mod stopwatch;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -32,9 +34,11 @@ use crate::state::{StateTable, TaskSnapshot};
 use crate::time::Watermark;
 pub use channel::{Receiver, Sender, channel};
 pub use local::{run_local, run_local_to};
+pub use meter::{Flow, Meter};
 pub use metrics::TaskMetrics;
 pub use pool::{SplitPool, share_splits};
 pub use run::run;
+pub use stopwatch::{Activity, Stopwatch};
 pub use wire::{CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire};
 
 use crate::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Result, StageId};

@@ -1,11 +1,9 @@
 //! Where a task's rows go: over its edges, into a table, or to a client.
 
-use std::sync::atomic::Ordering;
-
 use arrow::array::Array;
 
 use super::output::{Control, EdgeWriter, FlushWhen};
-use super::{ClientSink, Task, TaskMetrics};
+use super::{ClientSink, Meter, Task};
 use crate::batch::Batch;
 use crate::connector::{self, Committable, SinkWriter};
 use crate::graph::{SinkSpec, SinkTarget, Stage};
@@ -94,10 +92,10 @@ impl Outlet {
         &mut self,
         emitted: &mut Vec<Batch>,
         now: Instant,
-        metrics: &TaskMetrics,
+        meter: &Meter,
     ) -> Result<()> {
         for batch in emitted.drain(..) {
-            metrics.rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
+            meter.input.count(&batch);
             match self {
                 Self::Table(table) => table.write(batch).await?,
                 Self::Client(client) => client.send(batch).await?,

@@ -13,7 +13,7 @@ use super::inlet::{Happening, Inlet, Order, open_inlet};
 use super::outlet::Outlet;
 use super::output::FlushWhen;
 use super::source::SourceEvent;
-use super::{Task, TaskCommand, TaskEvent, TaskMetrics};
+use super::{Activity, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
 use crate::hash::key_groups_of;
 use crate::memory::{Holding, MemoryBudget};
@@ -51,8 +51,9 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
             let _ = order_sender.send(order);
         }
     };
+    let metrics = Arc::clone(&task.metrics);
     let result = tokio::select! {
-        result = run_to_end(task, orders, &events) => result,
+        result = metrics.times.run(Box::pin(run_to_end(task, orders, &events))) => result,
         () = cancelled => Err(Error::Cancelled),
     };
     // Without a receiver nobody wants to know.
@@ -141,6 +142,7 @@ impl Running {
         };
         let clock = Arc::clone(&task.connectors.clock);
         let chain = Chain::build(&stage.chain, &context, &mut task.state, &task.memory)?;
+        task.metrics.chain.get_or_init(|| chain.meters());
         let inlet = open_inlet(&mut task, stage, &context)?;
         let outlet = Outlet::open(&mut task, stage).await?;
         Ok(Self {
@@ -180,12 +182,12 @@ impl Running {
         self.outlet.flush(FlushWhen::Drained).await?;
         self.count();
         let deadline = self.next_deadline();
-        let sleep = sleep_until(&self.clock, deadline);
+        let sleep = self.metrics.times.wait(Activity::Idle, sleep_until(&self.clock, deadline));
         let ports = self.chain.accepted_ports();
         tokio::select! {
             biased;
             Some(order) = orders.recv(), if self.inlet.is_source() => Ok(Happening::Order(order)),
-            happening = self.inlet.next(ports) => happening,
+            happening = self.inlet.next(ports, &self.metrics.inlet) => happening,
             () = sleep => Ok(Happening::Tick),
         }
     }
@@ -201,7 +203,7 @@ impl Running {
             Some(order) = orders.recv(), if self.inlet.is_source() => {
                 Ok(Some(Happening::Order(order)))
             }
-            happening = self.inlet.next(ports) => happening.map(Some),
+            happening = self.inlet.next(ports, &self.metrics.inlet) => happening.map(Some),
             () = std::future::ready(()) => Ok(None),
         }
     }
@@ -293,7 +295,7 @@ impl Running {
 
     async fn push(&mut self, port: usize, batch: Batch) -> Result<()> {
         let now = self.now();
-        self.metrics.rows_in.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
+        self.metrics.inlet.output.count(&batch);
         self.unaccounted_bytes += batch.memory_bytes();
         self.last_rows_at = now.instant;
         self.dirty_since.get_or_insert(now.instant);
@@ -303,7 +305,7 @@ impl Running {
 
     async fn rise(&mut self, watermark: Watermark, now: Now) -> Result<()> {
         self.watermark = watermark;
-        self.metrics.watermark_ms.store(watermark.0, Ordering::Relaxed);
+        self.metrics.inlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
         // A window that fires may hand its rows to an operator that gathers changes.
         self.dirty_since.get_or_insert(now.instant);
         let risen = self.chain.watermark(watermark, now.wall_ms, &mut self.emitted)?;
@@ -313,10 +315,9 @@ impl Running {
     /// Hands on what the chain has emitted, and then the watermark that came out of it.
     async fn pass_on(&mut self, risen: Option<Watermark>, now: Now) -> Result<()> {
         self.hand_on(now).await?;
-        match risen {
-            Some(watermark) => self.outlet.watermark(watermark, now.instant).await,
-            None => Ok(()),
-        }
+        let Some(watermark) = risen else { return Ok(()) };
+        self.metrics.outlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
+        self.outlet.watermark(watermark, now.instant).await
     }
 
     async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
@@ -374,7 +375,8 @@ impl Running {
         if is_many {
             self.account_with(self.emitted.iter().map(Batch::memory_bytes).sum())?;
         }
-        self.outlet.write(&mut self.emitted, now.instant, &self.metrics).await?;
+        let meter = &self.metrics.outlet;
+        meter.time_polls(self.outlet.write(&mut self.emitted, now.instant, meter)).await?;
         if is_many {
             // They are on the books of those that have them now.
             self.account()?;
@@ -390,7 +392,7 @@ impl Running {
             self.account()?;
         }
         if self.events.is_multiple_of(EVENTS_PER_YIELD) {
-            tokio::task::yield_now().await;
+            self.metrics.times.wait(Activity::Busy, tokio::task::yield_now()).await;
         }
         Ok(())
     }
@@ -404,10 +406,11 @@ impl Running {
     fn account_with(&mut self, emitted_bytes: usize) -> Result<()> {
         self.count();
         self.unaccounted_bytes = 0;
-        let mut now = vec![self.inlet.memory(), self.outlet.memory(), ("Output", emitted_bytes)];
+        let (inlet, outlet) = (self.inlet.memory(), self.outlet.memory());
+        self.metrics.inlet.state_bytes.store(inlet.1 as u64, Ordering::Relaxed);
+        self.metrics.outlet.state_bytes.store(outlet.1 as u64, Ordering::Relaxed);
+        let mut now = vec![inlet, outlet, ("Output", emitted_bytes)];
         now.extend(self.chain.memory());
-        let bytes = now.iter().map(|holding| holding.1).sum();
-        self.metrics.state_bytes.store(bytes, Ordering::Relaxed);
         let before = std::mem::replace(&mut self.held, now);
         self.memory.change(&before, &self.held)
     }

@@ -26,7 +26,7 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     if let Some(JobsCommand::Remove { name, target }) = &jobs.command {
         return remove(name, target, context).await;
     }
-    let request = ListJobsRequest { name: jobs.job.clone().unwrap_or_default() };
+    let request = ListJobsRequest { name: jobs.job.clone().unwrap_or_default(), with_tasks: false };
     let list = async {
         let mut client = reach_running(&jobs.target, context).await?.client;
         let reply = client.list_jobs(request).await;
