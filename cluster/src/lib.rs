@@ -16,6 +16,7 @@ mod log_search;
 mod logs;
 pub mod master;
 pub mod membership;
+mod monitor;
 pub mod node;
 mod raft;
 mod refusals;

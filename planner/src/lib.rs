@@ -37,6 +37,7 @@ pub mod types;
 mod visit;
 mod walk;
 
+pub use explain::annotated_graph;
 pub use planner::Planner;
 
 /// How deep the stack of a thread must be that plans, or runs plans: they are trees that are

@@ -179,6 +179,12 @@ impl<'a> ScriptPlanner<'a> {
             }
             Statement::Describe(name) => self.describe(name),
             Statement::Explain(statement) => self.explain(statement),
+            Statement::Analyze(statement) => self.analyze(statement, parsed.span),
+            Statement::AnalyzeJob(name) => {
+                self.flush()?;
+                self.push(Step::AnalyzeJob { name: name.clone() });
+                Ok(())
+            }
         }
     }
 
@@ -303,6 +309,24 @@ impl<'a> ScriptPlanner<'a> {
             }
         };
         self.push(Step::Rows(rows));
+        Ok(())
+    }
+
+    /// Plans a statement as a step of its own, which is measured.
+    fn analyze(&mut self, statement: &Statement, span: Span) -> Result<(), SqlErrors> {
+        self.flush()?;
+        self.statement(&ParsedStatement { statement: statement.clone(), span })?;
+        self.flush()?;
+        match self.steps.last_mut() {
+            Some(Step::Batch { analyzed, .. }) => *analyzed = true,
+            Some(Step::Job(job)) if job.bounded => job.analyzed = true,
+            _ => {
+                let message = "EXPLAIN ANALYZE runs a statement to its end, and this has none";
+                let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
+                let help = "start it, and look at it with EXPLAIN ANALYZE JOB name";
+                return Err(error.with_help(help).into());
+            }
+        }
         Ok(())
     }
 

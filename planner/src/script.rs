@@ -45,12 +45,19 @@ pub enum Step {
         /// Its tasks per operator.
         parallelism: usize,
     },
+    /// EXPLAIN ANALYZE JOB: the master shows what it has measured.
+    AnalyzeJob {
+        /// The job, as in SHOW JOBS.
+        name: String,
+    },
     /// A SELECT over bounded tables that DataFusion's batch engine answers.
     Batch {
         /// What to run.
         query: Arc<BatchQuery>,
         /// `state.memory-budget`: bytes that its operators may hold.
         memory_budget_bytes: usize,
+        /// EXPLAIN ANALYZE: what was measured is shown in place of the rows.
+        analyzed: bool,
     },
     /// A streaming job: the INSERTs of one step, or one SELECT.
     Job(Box<JobPlan>),
@@ -71,6 +78,8 @@ pub struct JobPlan {
     pub query: Option<QueryOutput>,
     /// For people: unbounded state without a TTL, and the like.
     pub warnings: Vec<String>,
+    /// EXPLAIN ANALYZE: what was measured is shown in place of the rows.
+    pub analyzed: bool,
 }
 
 /// How a client shows a SELECT's rows.

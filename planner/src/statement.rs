@@ -43,6 +43,10 @@ pub enum Statement {
     Describe(Ident),
     /// EXPLAIN of a query or INSERTs.
     Explain(Box<Statement>),
+    /// EXPLAIN ANALYZE of one of these: it is run, and measured.
+    Analyze(Box<Statement>),
+    /// EXPLAIN ANALYZE JOB, by its name.
+    AnalyzeJob(String),
 }
 
 /// What SHOW lists.

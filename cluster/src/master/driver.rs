@@ -252,6 +252,7 @@ impl Driver {
         let attempt = (deployment.generation, deployment.attempt);
         let (job_id, peer, attempt_number) = (&self.job.id, &worker, deployment.attempt.0);
         tracing::info!(target: EVENTS, %job_id, %peer, attempt = attempt_number, "tasks deployed");
+        self.job.runs_as(Arc::clone(&deployment.graph.0));
         self.job.placed(slots_of(&deployment.placement), attempt, deployment.counts);
         self.open_lane(&worker, deployment.generation, deployment.attempt);
         let members = deployment.placement.values().collect::<std::collections::BTreeSet<_>>();
@@ -290,6 +291,7 @@ impl Driver {
             self.open_lane(worker, generation, *attempt);
         }
         self.addresses = self.shared.workers.addresses();
+        self.job.runs_as(Arc::clone(&self.run.graph));
         self.job.placed(slots, (generation, *attempt), *counts);
     }
 

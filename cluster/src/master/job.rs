@@ -12,7 +12,7 @@ use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker as wire;
 use tokio::sync::{mpsc, watch};
 
-use super::convert;
+use super::convert::{self, SharedGraph};
 use super::rescale::Scalable;
 use crate::job::{Failure, JobState, Message, WorkerId};
 use crate::logs::EVENTS;
@@ -46,6 +46,8 @@ struct Seen {
     run: u64,
     started_ms: TimestampMs,
     progress: BTreeMap<WorkerId, Progress>,
+    /// What the attempt runs.
+    graph: Option<SharedGraph>,
     /// By stage and subtask.
     tasks: BTreeMap<(u32, u32), TaskMeasures>,
     ended_ms: TimestampMs,
@@ -287,6 +289,15 @@ impl Job {
 
     pub(super) fn progressed(&self, worker: WorkerId, progress: Progress) {
         self.seen().progress.insert(worker, progress);
+    }
+
+    pub(super) fn runs_as(&self, graph: SharedGraph) {
+        self.seen().graph = Some(graph);
+    }
+
+    /// Returns what was deployed last.
+    pub(super) fn graph(&self) -> Option<SharedGraph> {
+        self.seen().graph.clone()
     }
 
     pub(super) fn measured(&self, tasks: Vec<TaskMeasures>) {

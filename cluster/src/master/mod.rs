@@ -8,7 +8,7 @@
 //! - `admission`: refuses scripts that could not run as they are meant to
 //! - `script`, `alongside`, `events`: runs the steps of a script, and tells the client
 //! - `submitted`, `attempts`, `adoption`: what goes on with the next master
-//! - `batch`, `show_jobs`: answers that need no job
+//! - `show_jobs`, `analyze`: answers about jobs
 //! - `job`, `jobs`, `past_jobs`: which jobs there are and how they are doing, and which there were
 //! - `absence`: which workers a job has lost
 //! - `admin_states`: which nodes people have drained, or have under maintenance
@@ -22,6 +22,7 @@ mod admin_states;
 mod admission;
 mod adoption;
 mod alongside;
+mod analyze;
 mod attempts;
 mod client;
 mod convert;

@@ -26,7 +26,7 @@ use super::job::Job;
 use super::jobs::NameClaim;
 use super::plan_script::{Again, Planned, plan};
 use super::submitted::{self, Submitted};
-use super::{Shared, job_names, show_jobs};
+use super::{Shared, analyze, job_names, show_jobs};
 use crate::identity::unique_id;
 use crate::job::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
 use crate::membership::table_of_members;
@@ -249,7 +249,11 @@ impl ScriptRun {
         self.detached
             && match step {
                 Step::Done { .. } | Step::Warning { .. } | Step::AlterJob { .. } => false,
-                Step::Rows(_) | Step::ShowJobs | Step::ShowMembers | Step::Batch { .. } => true,
+                Step::Rows(_)
+                | Step::AnalyzeJob { .. }
+                | Step::ShowJobs
+                | Step::ShowMembers
+                | Step::Batch { .. } => true,
                 Step::Job(plan) => !is_durable(plan),
             }
     }
@@ -272,7 +276,15 @@ impl ScriptRun {
                     .map_err(|error| Error::compute("list members", error))?;
                 show(events, rows.schema(), vec![rows]).await
             }
-            Step::Batch { query, memory_budget_bytes } => {
+            Step::AnalyzeJob { name } => {
+                let unknown = || Error::Invalid(format!("there is no job {name}"));
+                let job = self.shared.jobs.find_by_name(&name).ok_or_else(unknown)?;
+                analyze::job(&job, events).await
+            }
+            Step::Batch { query, memory_budget_bytes, analyzed: true } => {
+                analyze::batch(&self.shared, query, memory_budget_bytes, events).await
+            }
+            Step::Batch { query, memory_budget_bytes, .. } => {
                 self.batch(query, memory_budget_bytes, events).await
             }
             Step::Job(plan) => self.job(number, *plan, events).await,
@@ -324,7 +336,7 @@ impl ScriptRun {
         let restored = if is_durable(&plan) { number } else { 0 };
         let started = JobStarted { job_id, bounded: plan.bounded, ..self.job_started(restored) };
         send(events, Event::JobStarted(started)).await?;
-        if let Some(query) = &plan.query {
+        if let Some(query) = plan.query.as_ref().filter(|_| !plan.analyzed) {
             send(events, rows_started(&query.schema, Some(query), plan.bounded)?).await?;
         }
         Ok(Begun { number, plan, job, results })
@@ -334,18 +346,22 @@ impl ScriptRun {
     async fn finish(&self, begun: Begun, events: &Events) -> Result<(), Stop> {
         let Begun { number, plan, job, results } = begun;
         let job = &*job.0;
-        let slots = plan.graph.stages.iter().map(|stage| stage.parallelism).max().unwrap_or(0);
-        let (state, failure) = self.follow(job, slots, results, events).await?;
+        let (state, failure) = self.follow(job, &plan, results, events).await?;
         send(events, Event::Progress(job.progress())).await?;
         match (state, failure) {
             (JobState::Finished, _) => {}
             (_, Some(failure)) => return Err(failure.into()),
             (_, None) => return Err(Stop::Cancelled(job.id.clone())),
         }
+        if is_durable(&plan) {
+            self.forget(number, &job.id);
+        }
+        if plan.analyzed {
+            return analyze::job(job, events).await;
+        }
         if plan.query.is_some() {
             return send(events, Event::RowsFinished(RowsFinished {})).await;
         }
-        self.forget(number, &job.id);
         let tables = plan.inserts.join(", ");
         let rows_out = job.progress().rows_out;
         send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await
@@ -355,7 +371,7 @@ impl ScriptRun {
     async fn follow(
         &self,
         job: &Job,
-        slots: usize,
+        plan: &JobPlan,
         mut results: mpsc::Receiver<Bytes>,
         events: &Events,
     ) -> Result<(JobState, Option<Failure>), Stop> {
@@ -370,6 +386,7 @@ impl ScriptRun {
                     tokio::select! {
                         biased;
                         rows = results.recv(), if !rows_end => match rows {
+                            Some(_) if plan.analyzed => {}
                             Some(batches) => send(events, Event::Rows(Rows { batches })).await?,
                             None => rows_end = true,
                         },
@@ -398,12 +415,13 @@ impl ScriptRun {
                 && self.shared.workers.total_slots() == 0
             {
                 complaint_due = None;
-                send(events, Event::Warning(self.no_workers(slots))).await?;
+                send(events, Event::Warning(self.no_workers(plan))).await?;
             }
         }
     }
 
-    fn no_workers(&self, slots: usize) -> String {
+    fn no_workers(&self, plan: &JobPlan) -> String {
+        let slots = plan.graph.stages.iter().map(|stage| stage.parallelism).max().unwrap_or(0);
         let plural = if slots == 1 { "" } else { "s" };
         let address = &self.shared.node.address;
         format!("waiting for {slots} slot{plural}: no worker has joined {address}")

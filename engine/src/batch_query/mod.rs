@@ -113,6 +113,41 @@ pub async fn run(
     skipped_rows: &Arc<AtomicU64>,
     memory: &Arc<MemoryBudget>,
 ) -> Result<SendableRecordBatchStream> {
+    Ok(start(query, connectors, skipped_rows, memory).await?.1)
+}
+
+/// Runs a query to its end, and returns its operators with their rows and times, one a line.
+///
+/// # Errors
+/// As [`run`].
+pub async fn analyze(
+    query: &BatchQuery,
+    connectors: &ConnectorContext,
+    memory: &Arc<MemoryBudget>,
+) -> Result<String> {
+    let (plan, rows) = start(query, connectors, &Arc::default(), memory).await?;
+    let rows = rows.try_fold(0, |sum, rows| std::future::ready(Ok(sum + rows.num_rows()))).await?;
+    let mut lines = vec![format!("Result -- {rows} rows")];
+    describe(plan.as_ref(), 1, &mut lines);
+    Ok(lines.join("\n"))
+}
+
+fn describe(node: &dyn ExecutionPlan, depth: usize, lines: &mut Vec<String>) {
+    let name = node.name().trim_end_matches("Exec").replace("StreamingTable", "Source");
+    let measures = node.metrics().and_then(|it| it.output_rows().zip(it.elapsed_compute()));
+    let note = measures.map(|(rows, ns)| format!(" -- {rows} rows out, {:.1} ms", ns as f64 / 1e6));
+    lines.push(format!("{}{name}{}", "  ".repeat(depth), note.unwrap_or_default()));
+    for input in node.children() {
+        describe(input.as_ref(), depth + 1, lines);
+    }
+}
+
+async fn start(
+    query: &BatchQuery,
+    connectors: &ConnectorContext,
+    skipped_rows: &Arc<AtomicU64>,
+    memory: &Arc<MemoryBudget>,
+) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
     let plan = at(connectors.clock.now_ms(), || at_one_time(query.plan.clone()))?;
     let plan = with_tables(plan, in_order, connectors, skipped_rows)?;
@@ -141,7 +176,7 @@ pub async fn run(
     let state = SessionContext::new_with_state(state).state();
     let plan = physical_plan(&plan, &state).await?;
     let plan = named::named(window_memory::counted(plan)?)?;
-    let rows = execute_stream(plan, state.task_ctx())?;
+    let rows = execute_stream(Arc::clone(&plan), state.task_ctx())?;
     let schema = rows.schema();
     let rows = AssertUnwindSafe(rows).catch_unwind().map(|rows| {
         rows.unwrap_or_else(|panic| {
@@ -149,7 +184,7 @@ pub async fn run(
         })
     });
     let rows = rows.map_err(move |error| pool.explain(error));
-    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, rows)))
+    Ok((plan, Box::pin(RecordBatchStreamAdapter::new(schema, rows))))
 }
 
 /// Plans how a query runs.

@@ -99,12 +99,26 @@ fn in_sql(text: &str) -> String {
 
 /// Writes a graph stage by stage: source, operators, sink, then where rows go.
 pub(crate) fn graph_text(graph: &JobGraph) -> String {
+    annotated_graph(graph, &|_| Vec::new())
+}
+
+/// Writes a graph as EXPLAIN does, with notes on each stage: the first is about the whole of it, the others
+/// stand below its source, operators and sink.
+pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) -> String {
     let mut text = String::new();
     for stage in &graph.stages {
+        let mut notes = notes(stage).into_iter();
+        let note = notes.next().map(|note| format!(" -- {note}")).unwrap_or_default();
         // Writing to a string does not fail.
-        let _ = writeln!(text, "Stage {} (parallelism {})", stage.id, stage.parallelism);
+        let _ = writeln!(text, "Stage {} (parallelism {}){note}", stage.id, stage.parallelism);
         for line in stage_lines(stage) {
             let _ = writeln!(text, "  {line}");
+            // What is indented belongs to the source.
+            if !line.starts_with(' ')
+                && let Some(note) = notes.next()
+            {
+                let _ = writeln!(text, "    -- {note}");
+            }
         }
         for edge in graph.outputs(stage.id) {
             let _ = writeln!(text, "  {}", edge_text(edge));

@@ -160,7 +160,9 @@ impl Attachment {
                 insert.options = self.behind(insert.table.span)?;
                 self.visit(insert.source.as_mut())
             }),
-            Statement::Explain(explained) => self.statement(explained),
+            Statement::Explain(explained) | Statement::Analyze(explained) => {
+                self.statement(explained)
+            }
             _ => Ok(()),
         }
     }

@@ -234,11 +234,7 @@ impl StatementParser<'_> {
     }
 
     fn parse_alter_job(&mut self) -> Result<Statement, SqlError> {
-        let name = match &self.parser.peek_token_ref().token {
-            Token::SingleQuotedString(_) => self.parse_text(self.end)?,
-            _ => self.parse_name()?,
-        };
-        let name = name.value;
+        let name = self.parse_job_name()?;
         if !self.accept("SET") || !(self.accept("PARALLELISM") || self.accept_text("parallelism")) {
             return self.unsupported_or_expected("SET PARALLELISM = a number");
         }

@@ -81,14 +81,26 @@ impl StatementParser<'_> {
         Ok(Statement::Insert(inserts))
     }
 
+    pub(super) fn parse_job_name(&mut self) -> Result<String, SqlError> {
+        Ok(match &self.parser.peek_token_ref().token {
+            Token::SingleQuotedString(_) => self.parse_text(self.end)?.value,
+            _ => self.parse_name()?.value,
+        })
+    }
+
     pub(super) fn parse_explain(&mut self) -> Result<Statement, SqlError> {
+        let analyzes = self.accept("ANALYZE");
+        if analyzes && self.accept("JOB") {
+            return Ok(Statement::AnalyzeJob(self.parse_job_name()?));
+        }
+        let explained = if analyzes { Statement::Analyze } else { Statement::Explain };
         if self.accept("PLAN") {
             self.expect("FOR")?;
         }
         let token = self.parser.peek_token();
         match self.parse_statement()? {
             statement @ (Statement::Insert(_) | Statement::Query(_)) => {
-                Ok(Statement::Explain(Box::new(statement)))
+                Ok(explained(Box::new(statement)))
             }
             _ => Err(SqlError::at(
                 SqlErrorCode::Unsupported,

@@ -300,6 +300,7 @@ fn check_steps(text: &str, expected: &[&str]) {
         Step::Done { message } | Step::Warning { message } => message.clone(),
         Step::Rows(_) => "rows".to_owned(),
         Step::ShowJobs => "jobs".to_owned(),
+        Step::AnalyzeJob { name } => format!("analyze {name}"),
         Step::ShowMembers => "members".to_owned(),
         Step::AlterJob { name, parallelism } => format!("{name} with {parallelism}"),
         Step::Batch { .. } => "batch".to_owned(),

@@ -272,5 +272,5 @@ pub(super) fn job(
     }
     let inserts = inserts.iter().map(|insert| insert.table.name.clone()).collect();
     let name = settings.job_name().map(str::to_owned);
-    Ok(JobPlan { graph, name, inserts, bounded, query: None, warnings })
+    Ok(JobPlan { graph, name, inserts, bounded, query: None, warnings, analyzed: false })
 }

@@ -45,6 +45,7 @@ pub(crate) fn plan_select(context: QueryContext<'_>, query: &Query) -> Result<St
         Planned::Batch(batch) => Step::Batch {
             query: batch.query,
             memory_budget_bytes: settings.job_settings().memory_budget_bytes,
+            analyzed: false,
         },
         Planned::Stream((_, _, job)) => Step::Job(Box::new(job)),
     })
@@ -219,7 +220,15 @@ fn select_job(
         };
         let name = context.session.settings.job_name().map(str::to_owned);
         let inserts = Vec::new();
-        let job = JobPlan { graph, name, inserts, bounded, query: Some(query), warnings };
+        let job = JobPlan {
+            graph,
+            name,
+            inserts,
+            bounded,
+            query: Some(query),
+            warnings,
+            analyzed: false,
+        };
         Ok((plan, results, job))
     };
     plan().map_err(|error| from_datafusion_in(&error, query))

@@ -1,0 +1,74 @@
+//! EXPLAIN ANALYZE: a plan, with what was measured while it ran.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
+use chrono::DateTime;
+use rainstorm_engine::graph::{BatchQuery, Stage};
+use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::{Error, batch_query};
+use rainstorm_planner::annotated_graph;
+use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
+
+use super::Shared;
+use super::events::{Events, Stop, show};
+use super::job::Job;
+use crate::monitor::summary::{by_stage, percent, short, total_ns};
+
+/// Shows what the last attempt of a job has done so far.
+pub(super) async fn job(job: &Job, events: &Events) -> Result<(), Stop> {
+    let unplaced = || Error::Invalid(format!("no task of job {} has run", job.id));
+    let (graph, stages) = (job.graph().ok_or_else(unplaced)?, by_stage(&job.tasks()));
+    let notes = |stage: &Stage| stages.get(&stage.id.0).map(notes).unwrap_or_default();
+    let text = annotated_graph(&graph, &notes);
+    show_plan("job graph", &text, events).await
+}
+
+/// Runs a query in batch and shows what it did.
+pub(super) async fn batch(
+    shared: &Shared,
+    query: Arc<BatchQuery>,
+    memory_budget_bytes: usize,
+    events: &Events,
+) -> Result<(), Stop> {
+    let connectors = shared.connectors.clone();
+    let memory = Arc::new(MemoryBudget::new(memory_budget_bytes));
+    let client = events.clone();
+    let analyzed = shared.planning.spawn(async move {
+        tokio::select! {
+            text = batch_query::analyze(&query, &connectors, &memory) => Ok(text),
+            () = client.closed() => Err(Stop::Gone),
+        }
+    });
+    let text = analyzed.await??.map_err(Error::of_query)?;
+    show_plan("batch plan", &text, events).await
+}
+
+fn notes(stage: &TaskMeasures) -> Vec<String> {
+    let [busy, idle, held] = [stage.busy_ns, stage.idle_ns, stage.back_pressured_ns]
+        .map(|ns| percent(ns, total_ns(stage)));
+    let whole = format!("busy {busy}, idle {idle}, back-pressured {held}");
+    std::iter::once(whole).chain(stage.operators.iter().map(note)).collect()
+}
+
+fn note(operator: &OperatorMeasures) -> String {
+    let OperatorMeasures { rows_in, rows_out, late_rows, state_bytes, .. } = *operator;
+    let rows = match &*operator.name {
+        "Source" => format!("{rows_out} rows out"),
+        "Sink" => format!("{rows_in} rows in"),
+        _ => format!("{rows_in} rows in, {rows_out} out"),
+    };
+    let mut parts = vec![rows, format!("{:.1} ms", operator.busy_ns as f64 / 1e6)];
+    parts.extend((late_rows > 0).then(|| format!("{late_rows} late")));
+    parts.extend((state_bytes > 0).then(|| format!("holds {}B", short(state_bytes as f64))));
+    let watermark = operator.watermark_ms.and_then(DateTime::from_timestamp_millis);
+    parts.extend(watermark.map(|time| format!("watermark {}", time.naive_utc())));
+    parts.join(", ")
+}
+
+async fn show_plan(kind: &str, text: &str, events: &Events) -> Result<(), Stop> {
+    let lines = StringViewArray::from_iter_values(format!("== {kind} ==\n{text}").lines());
+    let rows = RecordBatch::try_from_iter([("plan", Arc::new(lines) as ArrayRef)]);
+    let rows = rows.map_err(|error| Error::compute("show a plan", error))?;
+    show(events, rows.schema(), vec![rows]).await
+}

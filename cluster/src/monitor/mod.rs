@@ -1,0 +1,3 @@
+//! What a cluster tells of itself.
+
+pub(crate) mod summary;
