@@ -136,7 +136,7 @@ pub(crate) enum Command {
 }
 
 /// Which cluster.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Target {
     /// Use the cluster of this master, or of any other node; several are tried in turn
     #[arg(long, value_name = "HOST:PORT")]
@@ -271,6 +271,8 @@ const JOBS_EXAMPLES: &str = "\
 Examples:
   rainstorm jobs
   rainstorm jobs flights          its last checkpoints and restarts too
+  rainstorm jobs --watch          rates, load and lag of all operators, live
+  rainstorm jobs flights --events what has become of it, line by line
   rainstorm jobs remove flights   forget it and delete its checkpoints";
 
 #[derive(Debug, Clone, Args)]
@@ -281,6 +283,12 @@ pub(crate) struct Jobs {
     /// Tell more of this job alone
     #[arg(value_name = "JOB")]
     pub(crate) job: Option<String>,
+    /// Show operators with their rates, load and lag, anew each second
+    #[arg(long, conflicts_with_all = ["events", "format"])]
+    pub(crate) watch: bool,
+    /// Show the job's history: starts, checkpoints, failures and restarts
+    #[arg(long, requires = "job")]
+    pub(crate) events: bool,
     /// How the list is shown
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,

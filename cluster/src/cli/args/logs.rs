@@ -18,15 +18,16 @@ files, but for the last seconds. Where lines may be missing, standard error says
 status is 2.";
 
 /// How lines are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum LogFormat {
     /// Time, level, node, message and fields.
+    #[default]
     Text,
     /// One JSON object a line.
     Json,
 }
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Logs {

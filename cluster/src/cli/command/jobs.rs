@@ -14,8 +14,10 @@ use rainstorm_proto::client::{
     SavepointRequest,
 };
 
+use super::logs::logs;
+use super::watch::watch;
 use crate::cli::Context;
-use crate::cli::args::{Cancel, Jobs, JobsCommand, Savepoint, Target};
+use crate::cli::args::{Cancel, Jobs, JobsCommand, LogFormat, Logs, Savepoint, Target};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
@@ -25,6 +27,14 @@ use crate::cli::reach::reach_running;
 pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     if let Some(JobsCommand::Remove { name, target }) = &jobs.command {
         return remove(name, target, context).await;
+    }
+    if jobs.watch {
+        return watch(jobs, context).await;
+    }
+    if jobs.events {
+        let format = if jobs.format == Format::Json { LogFormat::Json } else { LogFormat::Text };
+        let (job, target) = (jobs.job.clone(), jobs.target.clone());
+        return logs(&Logs { job, format, target, ..Logs::default() }, context).await;
     }
     let request = ListJobsRequest { name: jobs.job.clone().unwrap_or_default(), with_tasks: false };
     let list = async {

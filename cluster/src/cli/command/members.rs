@@ -13,6 +13,7 @@ use rainstorm_proto::client::{DrainMemberRequest, MaintainMemberRequest};
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
 
+use super::watch::CLEAR;
 use crate::cli::Context;
 use crate::cli::args::{Drain, Maintenance, Members};
 use crate::cli::error::{CliError, Result};
@@ -23,8 +24,6 @@ use crate::membership::table_of_members;
 
 /// Time between two looks at the list while it is watched.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
-/// Empties a terminal's screen and goes to its first place.
-const CLEAR: &str = "\x1b[H\x1b[2J";
 
 /// Lists the nodes of a cluster, once or whenever something changes.
 pub(crate) async fn members(members: &Members, context: &Context) -> Result<()> {

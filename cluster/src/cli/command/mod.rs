@@ -12,6 +12,7 @@ mod ring;
 mod run;
 mod serve;
 mod sql;
+mod watch;
 
 pub(super) use files::files;
 pub(super) use jobs::{cancel, jobs, savepoint};
