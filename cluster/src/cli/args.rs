@@ -14,7 +14,7 @@ use rainstorm_planner::settings::parse_duration;
 use rainstorm_proto::client::Restore;
 
 pub(crate) use self::files::{Fs, FsCommand, FsTarget};
-pub(crate) use self::logs::{LogFormat, Logs};
+pub(crate) use self::logs::{Import, LogFormat, Logs, LogsCommand};
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
     Decommission, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members, Ring, Worker,

@@ -5,6 +5,9 @@
 //!
 //! [worker]                        # as --slots of `rainstorm worker` alone
 //! slots = 8
+//!
+//! [logs]                          # as --log-files and the like of masters and workers
+//! files = ["/var/log/*.log"]
 //! ```
 
 use std::collections::BTreeMap;
@@ -52,8 +55,9 @@ const ALL: &[&str] = &[
     "worker",
     "local",
 ];
+const NODES: &[&str] = &["master", "worker"];
 const SETTINGS: &[Setting] = &[
-    Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: &["master", "worker"] },
+    Setting { name: "advertise", variable: "RAINSTORM_ADVERTISE", commands: NODES },
     Setting { name: "cluster-key-file", variable: "RAINSTORM_CLUSTER_KEY_FILE", commands: ALL },
     Setting { name: "data", variable: "RAINSTORM_DATA", commands: ALL },
     Setting {
@@ -61,12 +65,15 @@ const SETTINGS: &[Setting] = &[
         variable: "RAINSTORM_LISTEN",
         commands: &["master", "worker", "local"],
     },
-    Setting { name: "log-files", variable: "RAINSTORM_LOG_FILES", commands: &["master", "worker"] },
+    Setting { name: "log-files", variable: "RAINSTORM_LOG_FILES", commands: NODES },
+    Setting { name: "log-format", variable: "RAINSTORM_LOG_FORMAT", commands: NODES },
+    Setting { name: "log-retention", variable: "RAINSTORM_LOG_RETENTION", commands: NODES },
+    Setting { name: "log-size", variable: "RAINSTORM_LOG_SIZE", commands: NODES },
     Setting { name: "master", variable: "RAINSTORM_MASTER", commands: ALL },
-    Setting { name: "name", variable: "RAINSTORM_NAME", commands: &["master", "worker"] },
+    Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
     Setting { name: "workers", variable: "RAINSTORM_WORKERS", commands: &["local"] },
-    Setting { name: "zone", variable: "RAINSTORM_ZONE", commands: &["master", "worker"] },
+    Setting { name: "zone", variable: "RAINSTORM_ZONE", commands: NODES },
 ];
 
 /// What a file says.
@@ -119,6 +126,10 @@ impl Settings {
         key: &str,
         value: &Value,
     ) -> std::result::Result<(), String> {
+        let of_logs = format!("log-{key}");
+        if command == Some("logs") && SETTINGS.iter().any(|setting| setting.name == of_logs) {
+            return self.set(None, &of_logs, value);
+        }
         let of_command =
             |setting: &&Setting| command.is_none_or(|command| setting.commands.contains(&command));
         let known = SETTINGS.iter().filter(of_command);
@@ -133,6 +144,9 @@ impl Settings {
         let value = match value {
             Value::String(text) => text.clone(),
             Value::Integer(number) => number.to_string(),
+            Value::Array(texts) if texts.iter().all(Value::is_str) => {
+                texts.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",")
+            }
             other => {
                 let kind = other.type_str();
                 return Err(format!("{}: '{key}' is a text or a number, not a {kind}", self.file));

@@ -16,4 +16,4 @@ pub(crate) use merge::{Merge, Merged};
 pub(crate) use service::LogsOfNode;
 pub(crate) use source::{Answer, Source};
 pub(crate) use sources::{Begun, Sources, is_gone};
-pub(crate) use wire::{check, level_to_wire};
+pub(crate) use wire::{check, level_to_wire, record_to_wire};

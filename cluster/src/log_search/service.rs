@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::wire;
 use crate::exchange::MAX_MESSAGE_BYTES;
-use crate::logs::{Found, Journal, Outcome, Search};
+use crate::logs::{Found, Journal, Outcome, Queue, Search};
 
 /// Replies that may wait for whoever reads them.
 const REPLIES_WAITING: usize = 4;
@@ -81,6 +81,15 @@ impl LogsOfNode {
 #[tonic::async_trait]
 impl Logs for LogsOfNode {
     type SearchStream = ReceiverStream<Result<proto::SearchReply, Status>>;
+
+    async fn import(
+        &self,
+        request: Request<proto::Lines>,
+    ) -> Result<Response<proto::ImportReply>, Status> {
+        let lines = request.into_inner().lines.into_iter();
+        Queue::of_process().put_all(lines.map(|line| wire::line_from_wire(line).record)).await;
+        Ok(Response::new(proto::ImportReply {}))
+    }
 
     async fn search(
         &self,

@@ -107,13 +107,12 @@ impl Sources {
     /// Reads what the cluster's files have, by node.
     async fn archived(&self, is_wanted: impl Fn(&Archived) -> bool) -> Result<Vec<Source>, String> {
         let files = self.files.as_ref().ok_or("no master leads")?;
-        let SearchRequest { since_us, until_us, .. } = self.request;
-        let (since_us, until_us) = (since_us.unwrap_or(i64::MIN), until_us.unwrap_or(i64::MAX));
+        let since_us = self.request.since_us.unwrap_or(i64::MIN);
         let mut nodes: BTreeMap<Uuid, Vec<Archived>> = BTreeMap::new();
         for segment in archived(&**files).await.map_err(|error| error.to_string())? {
             let is_of_node =
                 self.nodes.is_empty() || self.nodes.iter().any(|node| segment.is_of(node));
-            if is_of_node && is_wanted(&segment) && segment.may_have(since_us, until_us) {
+            if is_of_node && is_wanted(&segment) && segment.may_have(since_us) {
                 nodes.entry(segment.uuid).or_default().push(segment);
             }
         }

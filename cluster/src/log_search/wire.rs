@@ -54,22 +54,25 @@ fn level_from_wire(level: proto::Level) -> Option<Level> {
 }
 
 pub(super) fn line_to_wire(found: &Found) -> proto::Line {
-    let Record { time_us, level, target, text } = &found.record;
+    let Found { number, is_match, is_apart, .. } = *found;
+    let node = found.node.to_string();
+    proto::Line { node, is_match, is_apart, number, ..record_to_wire(&found.record) }
+}
+
+pub(crate) fn record_to_wire(record: &Record) -> proto::Line {
+    let Record { time_us, level, target, text } = record;
     let field =
         |(name, value): (&str, &str)| proto::Field { name: name.into(), value: value.into() };
     proto::Line {
-        node: found.node.to_string(),
         time_us: *time_us,
         level: level_to_wire(*level).into(),
         target: target.clone().into_owned(),
         message: text.message().to_owned(),
         fields: text.fields().map(field).collect(),
-        is_match: found.is_match,
-        is_apart: found.is_apart,
+        ..proto::Line::default()
     }
 }
 
-/// Reads lines; whoever asks for them does not need their numbers.
 pub(super) fn line_from_wire(line: proto::Line) -> Found {
     let mut text = Text::new(format_args!("{}", line.message));
     for proto::Field { name, value } in &line.fields {
@@ -78,5 +81,5 @@ pub(super) fn line_from_wire(line: proto::Line) -> Found {
     let level = level_from_wire(line.level()).unwrap_or(Level::Info);
     let (node, target) = (line.node.into(), line.target.into());
     let record = Record { time_us: line.time_us, level, target, text };
-    Found { node, number: 0, record, is_match: line.is_match, is_apart: line.is_apart }
+    Found { node, number: line.number, record, is_match: line.is_match, is_apart: line.is_apart }
 }

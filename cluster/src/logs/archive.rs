@@ -62,12 +62,11 @@ impl Archived {
         PathPart::from(node).as_ref() == self.node
     }
 
-    /// Tells whether it may have lines of a time.
-    pub(crate) fn may_have(&self, since_us: i64, until_us: i64) -> bool {
+    /// Tells whether it may have lines from a time on. Those that were imported are older than it by any time.
+    pub(crate) fn may_have(&self, since_us: i64) -> bool {
         // Clocks are set, too.
         let longest = 2 * ANY_AFTER.as_micros() as i64;
-        let first = self.first as i64;
-        first.saturating_add(longest) >= since_us && first.saturating_sub(longest) < until_us
+        (self.first as i64).saturating_add(longest) >= since_us
     }
 
     /// Returns the node's name, as far as a path has it.
@@ -158,7 +157,7 @@ impl Keeper {
         for segment in archived(&*self.files).await?.into_iter().rev() {
             let is_own = segment.uuid == self.node;
             bytes += if is_own { segment.bytes } else { 0 };
-            if !segment.may_have(oldest, i64::MAX) || (is_own && bytes > config.kept_bytes) {
+            if !segment.may_have(oldest) || (is_own && bytes > config.kept_bytes) {
                 removed.push(Ok(segment.path));
             }
         }
@@ -234,8 +233,8 @@ mod tests {
         assert_eq!((segments.len(), segments[0].path.as_ref()), (2, path));
         assert!(segments[0].is_of("worker-1") && !segments[0].is_of("worker-2"));
         let (since, hour) = (START_US, ANY_AFTER.as_micros() as i64);
-        assert!(segments[0].may_have(since + hour, i64::MAX));
-        assert!(!segments[0].may_have(since + 3 * hour, i64::MAX));
+        assert!(segments[0].may_have(since + hour));
+        assert!(!segments[0].may_have(since + 3 * hour));
 
         let config = Config { kept_time: Duration::from_hours(10), ..Config::default() };
         keeper().remove_old(config, START_US + 11 * hour).await.unwrap();

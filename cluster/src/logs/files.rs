@@ -14,8 +14,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::background::Background;
+use super::format::LineFormat;
+use super::lines::LineBuffer;
 use super::queue::Queue;
-use super::record::{Level, Record, Text};
 use crate::fs::write_atomically;
 
 /// Time between two looks for new lines.
@@ -24,27 +25,31 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const KEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a file is read on that has no name any more: whoever writes it may not know yet.
 const NAMELESS_TIME: Duration = Duration::from_mins(5);
-/// Bytes of a line; the rest of a longer one is left out.
-const LINE_BYTES_MAX: usize = 1 << 20;
 /// Bytes by which a file is known again.
 const BEGINNING_BYTES: u64 = 256;
 /// Where positions are kept.
 const MARKS: &str = "followed";
-/// Words in which the level of a line may be.
-const WORDS_OF_LEVEL: usize = 12;
+
+/// Files of another service.
+#[derive(Debug, Clone)]
+pub struct LogFiles {
+    /// Their absolute path, with `*`, `?`, `[…]` and `**` as in a shell.
+    pub pattern: PathBuf,
+    /// How their lines are laid out.
+    pub format: LineFormat,
+}
 
 /// Puts lines of files into a queue until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Follower(#[expect(dead_code, reason = "it ends with this")] Option<Background>);
 
 impl Follower {
-    /// Follows files by their names, in the last part of which `*` stands for any text. Positions are kept in a
-    /// directory.
+    /// Follows files by their names. Positions are kept in a directory.
     ///
     /// # Errors
     /// Where no thread can be started.
     pub(crate) fn start(
-        patterns: Vec<PathBuf>,
+        patterns: Vec<LogFiles>,
         directory: &Path,
         queue: Arc<Queue>,
         now_us: fn() -> i64,
@@ -83,7 +88,7 @@ struct Mark {
 
 #[derive(Debug)]
 struct Files {
-    patterns: Vec<PathBuf>,
+    patterns: Vec<LogFiles>,
     directory: PathBuf,
     /// Where earlier processes were; none if there were none.
     marks: Option<BTreeMap<Inode, Mark>>,
@@ -93,7 +98,7 @@ struct Files {
 }
 
 impl Files {
-    fn new(patterns: Vec<PathBuf>, directory: &Path) -> Self {
+    fn new(patterns: Vec<LogFiles>, directory: &Path) -> Self {
         let marks = fs::read_to_string(directory.join(MARKS)).ok().map(|text| {
             let mark = |line: &str| {
                 let numbers: Vec<u64> = line.split(' ').map_while(|it| it.parse().ok()).collect();
@@ -109,8 +114,8 @@ impl Files {
     /// Puts new lines into a queue while that has room.
     fn look(&mut self, now_us: fn() -> i64, queue: &Queue) {
         let mut named = BTreeSet::new();
-        for path in self.patterns.iter().flat_map(|pattern| found(pattern)).collect::<Vec<_>>() {
-            match fs::metadata(&path).and_then(|metadata| self.follow(&path, &metadata)) {
+        for (path, format) in self.patterns.iter().flat_map(found).collect::<Vec<_>>() {
+            match fs::metadata(&path).and_then(|metadata| self.follow(&path, &metadata, format)) {
                 Ok(inode) => {
                     named.insert(inode);
                 }
@@ -133,7 +138,12 @@ impl Files {
     }
 
     /// Opens a file unless it is open.
-    fn follow(&mut self, path: &Path, metadata: &Metadata) -> io::Result<Inode> {
+    fn follow(
+        &mut self,
+        path: &Path,
+        metadata: &Metadata,
+        format: LineFormat,
+    ) -> io::Result<Inode> {
         let inode = (metadata.dev(), metadata.ino());
         if let Some(file) = self.open.get_mut(&inode) {
             path.clone_into(&mut file.path);
@@ -152,7 +162,7 @@ impl Files {
         };
         let path = path.to_owned();
         let followed =
-            Followed { path, file, position, line: Vec::new(), is_long: false, nameless: None };
+            Followed { path, file, position, format, line: LineBuffer::default(), nameless: None };
         self.open.insert(inode, followed);
         Ok(inode)
     }
@@ -160,7 +170,7 @@ impl Files {
     /// Keeps positions for the next process. Where that fails, some lines will come once more.
     fn keep(&self) {
         let mark = |((device, inode), file): (&Inode, &Followed)| {
-            let position = file.position - file.line.len() as u64;
+            let position = file.position - file.line.waiting_bytes() as u64;
             let beginning = beginning(&file.file, position).ok()?;
             Some(format!("{device} {inode} {position} {beginning}\n"))
         };
@@ -185,10 +195,8 @@ struct Followed {
     path: PathBuf,
     file: File,
     position: u64,
-    /// The beginning of a line whose end has not been written.
-    line: Vec<u8>,
-    /// Whether what follows belongs to a line that is too long.
-    is_long: bool,
+    format: LineFormat,
+    line: LineBuffer,
     /// Since when it has no name that is looked for.
     nameless: Option<Instant>,
 }
@@ -196,8 +204,7 @@ struct Followed {
 impl Followed {
     fn read(&mut self, now_us: fn() -> i64, queue: &Queue) -> io::Result<()> {
         if self.file.metadata()?.len() < self.position {
-            (self.position, self.is_long) = (0, false);
-            self.line.clear();
+            (self.position, self.line) = (0, LineBuffer::default());
         }
         let mut bytes = vec![0; 64 << 10];
         while queue.has_room() {
@@ -206,66 +213,22 @@ impl Followed {
                 break;
             }
             self.position += length as u64;
-            for piece in bytes[..length].split_inclusive(|byte| *byte == b'\n') {
-                self.take(piece, now_us, queue);
-            }
+            let file = self.path.to_string_lossy();
+            self.line.push(&bytes[..length], |line| {
+                queue.offer(self.format.record(line, &file, now_us()))
+            });
         }
         Ok(())
     }
-
-    fn take(&mut self, piece: &[u8], now_us: fn() -> i64, queue: &Queue) {
-        let ends = piece.ends_with(b"\n");
-        if !self.is_long {
-            self.line.extend(piece);
-        }
-        let is_long = self.line.len() > LINE_BYTES_MAX;
-        if (ends && !self.is_long) || is_long {
-            let line = String::from_utf8_lossy(&self.line);
-            let text = Text::new(format_args!("{}", line.trim_end_matches(['\n', '\r'])));
-            let target = self.path.display().to_string().into();
-            queue.offer(Record { time_us: now_us(), level: level(&line), target, text });
-            self.line.clear();
-        }
-        self.is_long = (self.is_long || is_long) && !ends;
-    }
 }
 
-/// Returns the level that a line says that it has, in capitals; most say none.
-fn level(line: &str) -> Level {
-    let words = line.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
-    let level = words.take(WORDS_OF_LEVEL).find_map(|word| match word {
-        "FATAL" | "CRITICAL" | "ERROR" => Some(Level::Error),
-        "WARN" | "WARNING" => Some(Level::Warn),
-        "INFO" | "NOTICE" => Some(Level::Info),
-        "DEBUG" => Some(Level::Debug),
-        "TRACE" => Some(Level::Trace),
-        _ => None,
-    });
-    level.unwrap_or(Level::Info)
-}
-
-/// Lists the files that a pattern means.
-fn found(pattern: &Path) -> Vec<PathBuf> {
-    let name = pattern.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    if !name.contains('*') {
-        return vec![pattern.to_owned()];
-    }
-    let Ok(entries) = fs::read_dir(pattern.parent().unwrap_or(Path::new("/"))) else {
-        return Vec::new();
+/// Lists the files that a pattern means. One that is none is a name.
+fn found(files: &LogFiles) -> Vec<(PathBuf, LineFormat)> {
+    let paths = match glob::glob(&files.pattern.to_string_lossy()) {
+        Ok(paths) => paths.flatten().collect(),
+        Err(_) => vec![files.pattern.clone()],
     };
-    let entries = entries.filter_map(|entry| Some(entry.ok()?.path()));
-    let fits = |path: &PathBuf| {
-        path.file_name().and_then(|own| own.to_str()).is_some_and(|own| fits(own, name))
-    };
-    entries.filter(fits).collect()
-}
-
-/// Tells whether a name is one that a pattern means.
-fn fits(name: &str, pattern: &str) -> bool {
-    let Some((before, after)) = pattern.split_once('*') else { return name == pattern };
-    let Some(rest) = name.strip_prefix(before) else { return false };
-    let places = rest.char_indices().map(|(at, _)| at).chain([rest.len()]);
-    places.into_iter().any(|at| fits(&rest[at..], after))
+    paths.into_iter().map(|path| (path, files.format.clone())).collect()
 }
 
 #[cfg(test)]
@@ -283,6 +246,10 @@ mod tests {
         records.map(|record| record.text.line().to_owned()).collect::<Vec<_>>().join("|")
     }
 
+    fn text(pattern: PathBuf) -> Vec<LogFiles> {
+        vec![LogFiles { pattern, format: LineFormat::Text }]
+    }
+
     fn append(path: &Path, text: &str) {
         let mut file = File::options().create(true).append(true).open(path).unwrap();
         file.write_all(text.as_bytes()).unwrap();
@@ -293,7 +260,7 @@ mod tests {
         let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let path = logs.path().join("a.log");
         append(&path, "old\n");
-        let start = || Files::new(vec![logs.path().join("*.log")], kept.path());
+        let start = || Files::new(text(logs.path().join("*.log")), kept.path());
         let mut files = start();
         assert_eq!(news(&mut files), "");
         append(&path, "one\ntw");
@@ -328,26 +295,12 @@ mod tests {
     fn a_line_without_an_end_is_cut() {
         let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let path = logs.path().join("a.log");
-        let mut files = Files::new(vec![path.clone()], kept.path());
+        let mut files = Files::new(text(path.clone()), kept.path());
         assert_eq!(news(&mut files), "");
         append(&path, &"a".repeat(3 << 20));
         append(&path, "\n2001 ERROR b\u{1}\n");
         let lines = news(&mut files);
         let (long, short) = lines.split_once('|').unwrap();
         assert!(long.ends_with("bytes more)") && short == "2001 ERROR b\u{1}", "{short}");
-        assert_eq!((level(short), level("an error")), (Level::Error, Level::Info));
-    }
-
-    #[test]
-    fn a_star_is_any_text() {
-        for (name, pattern, is_meant) in [
-            ("a.log", "*.log", true),
-            ("a.log.1", "*.log", false),
-            ("a.log.1", "a*log*", true),
-            ("a", "a**", true),
-            ("b", "a*", false),
-        ] {
-            assert_eq!(fits(name, pattern), is_meant, "{name} {pattern}");
-        }
     }
 }

@@ -190,6 +190,10 @@ impl Journal {
         complete.map(Part::File).chain(open.cloned().map(Part::Open)).collect()
     }
 
+    pub(crate) fn config(&self) -> Config {
+        self.config
+    }
+
     /// Returns where it is.
     pub(super) fn directory(&self) -> &Path {
         &self.directory

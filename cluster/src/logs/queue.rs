@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, TryLockError, mpsc};
 use std::thread::Thread;
 
+use tokio::sync::watch;
+
 use super::record::Record;
 
 /// Bytes that may wait. What comes when there are more is dropped and counted.
@@ -18,6 +20,10 @@ pub(crate) struct Queue {
     receiver: Mutex<mpsc::Receiver<Record>>,
     bytes: AtomicUsize,
     dropped: AtomicU64,
+    /// Lines that were dropped, of which the log does not tell yet.
+    untold: AtomicU64,
+    /// How often the writer has written all that waited.
+    rounds: watch::Sender<u64>,
     /// Whether somebody puts lines in.
     is_fed: AtomicBool,
     writer: Mutex<Option<Thread>>,
@@ -31,6 +37,8 @@ impl Default for Queue {
             receiver: Mutex::new(receiver),
             bytes: AtomicUsize::new(0),
             dropped: AtomicU64::new(0),
+            untold: AtomicU64::new(0),
+            rounds: watch::Sender::new(0),
             is_fed: AtomicBool::new(false),
             writer: Mutex::new(None),
         }
@@ -64,12 +72,8 @@ impl Queue {
         }
         // The receiver is in `self`.
         let _ = self.sender.send(record);
-        if before < BYTES_URGENT
-            && before + bytes >= BYTES_URGENT
-            && let Ok(writer) = self.writer.try_lock()
-            && let Some(writer) = &*writer
-        {
-            writer.unpark();
+        if before < BYTES_URGENT && before + bytes >= BYTES_URGENT {
+            self.wake_writer();
         }
     }
 
@@ -81,6 +85,40 @@ impl Queue {
     /// Counts lines that are lost.
     pub(super) fn drop_lines(&self, lines: u64) {
         self.dropped.fetch_add(lines, Ordering::Relaxed);
+        self.untold.fetch_add(lines, Ordering::Relaxed);
+    }
+
+    /// Returns how many lines were lost since the process began.
+    pub(crate) fn dropped(&self) -> u64 {
+        self.dropped.load(Ordering::Relaxed)
+    }
+
+    /// Adds lines as there is room for them, and returns when they are written.
+    pub(crate) async fn put_all(&self, records: impl Iterator<Item = Record>) {
+        for record in records {
+            while !self.has_room() {
+                self.next_round().await;
+            }
+            self.offer(record);
+        }
+        // The one that is under way may have passed them.
+        self.next_round().await;
+        self.next_round().await;
+    }
+
+    async fn next_round(&self) {
+        let mut rounds = self.rounds.subscribe();
+        self.wake_writer();
+        // The sender is in `self`.
+        let _ = rounds.changed().await;
+    }
+
+    fn wake_writer(&self) {
+        if let Ok(writer) = self.writer.try_lock()
+            && let Some(writer) = &*writer
+        {
+            writer.unpark();
+        }
     }
 
     /// Makes the current thread the one that writes; `None` where there is one.
@@ -112,9 +150,14 @@ impl Waiting<'_> {
         Some(record)
     }
 
+    /// Says that all lines are written that were taken.
+    pub(super) fn end_round(&self) {
+        self.queue.rounds.send_modify(|rounds| *rounds += 1);
+    }
+
     /// Returns how many lines were lost since it was asked last.
     pub(super) fn dropped(&self) -> u64 {
-        self.queue.dropped.swap(0, Ordering::Relaxed)
+        self.queue.untold.swap(0, Ordering::Relaxed)
     }
 }
 

@@ -69,6 +69,7 @@ impl Writing<'_> {
             }
             self.tell_of_dropped(waiting.dropped());
             self.write();
+            waiting.end_round();
             if is_last || synced.elapsed() >= SYNC_INTERVAL {
                 let kept = self.journal.sync();
                 self.check(kept);

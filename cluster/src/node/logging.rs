@@ -1,6 +1,5 @@
 //! A node's log: written to its disk, and kept in the cluster's files.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,15 +11,34 @@ use tokio_util::task::AbortOnDropHandle;
 use super::Context;
 use crate::identity::DataDirectory;
 use crate::log_search::LogsOfNode;
-use crate::logs::{self, Config, EVENTS, Follower, Journal, Keeper, Queue, Writer};
+use crate::logs::{self, Config, EVENTS, Follower, Journal, Keeper, LogFiles, Queue, Writer};
 use crate::membership::{Health, Role};
 
-/// Time between two times that new lines are put into the cluster's files.
-const KEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// Time between two times that new lines are put into the cluster's files: with the time that it takes,
+/// less than a second.
+const KEEP_INTERVAL: Duration = Duration::from_millis(750);
 /// Times of these between two looks for old ones.
-const KEEPS_BETWEEN_LOOKS: usize = 1800;
+const KEEPS_BETWEEN_LOOKS: usize = 400;
 /// How long the last lines may take to get there when a node ends.
 const LAST_KEEP_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What a node logs beside its own lines, and how much it keeps.
+#[derive(Debug, Clone)]
+pub struct LogConfig {
+    /// Files of other services that it follows.
+    pub files: Vec<LogFiles>,
+    /// How long lines are kept; default 7 days. In the cluster's files the shortest of all nodes holds.
+    pub kept_time: Duration,
+    /// Compressed bytes on its disk, and again in the cluster's files; default 1 GiB. The oldest go first.
+    pub kept_bytes: u64,
+}
+
+impl Default for LogConfig {
+    fn default() -> Self {
+        let Config { kept_time, kept_bytes, .. } = Config::default();
+        Self { files: Vec::new(), kept_time, kept_bytes }
+    }
+}
 
 /// What a node says, from its start on.
 pub(super) struct Logging {
@@ -41,18 +59,18 @@ impl Logging {
     pub(super) fn begin(
         data: &DataDirectory,
         (name, address): (&str, &str),
-        files: &[PathBuf],
+        config: &LogConfig,
     ) -> Result<Self> {
         let directory = data.path().join(logs::DIRECTORY);
         let failed = |error| Error::io(format!("open the log in {}", directory.display()), error);
-        let journal = Journal::open(&directory, Config::default(), SystemClock::now_us());
+        let LogConfig { files, kept_time, kept_bytes } = config.clone();
+        let config = Config { kept_time, kept_bytes, ..Config::default() };
+        let journal = Journal::open(&directory, config, SystemClock::now_us());
         let journal = Arc::new(journal.map_err(failed)?);
         let (queue, written) = (Queue::of_process(), Arc::clone(&journal));
         let now_us = SystemClock::now_us;
         let writer = Writer::start(Arc::clone(&queue), written, name.into(), now_us);
         let writer = writer.map_err(failed)?;
-        let files = files.iter().map(std::path::absolute).collect::<std::io::Result<_>>();
-        let files = files.map_err(failed)?;
         let follower = Follower::start(files, &directory, queue, now_us).map_err(failed)?;
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(target: EVENTS, name, address, version, "node starts");
@@ -67,7 +85,7 @@ impl Logging {
 
     /// Puts lines into the cluster's files from now on.
     pub(super) fn keep(&mut self, context: &Context) {
-        let keep = keep(self.keeper(context), context.clone());
+        let keep = keep(self.keeper(context), self.journal.config(), context.clone());
         self.keeping = Some(AbortOnDropHandle::new(tokio::spawn(keep)));
     }
 
@@ -100,7 +118,7 @@ fn outlives(context: &Context) -> bool {
     })
 }
 
-async fn keep(mut keeper: Keeper, context: Context) {
+async fn keep(mut keeper: Keeper, config: Config, context: Context) {
     let (mut rounds, mut is_failing) = (0_usize, false);
     loop {
         context.clock.sleep(KEEP_INTERVAL).await;
@@ -109,7 +127,7 @@ async fn keep(mut keeper: Keeper, context: Context) {
         }
         let mut kept = keeper.keep().await;
         if kept.is_ok() && rounds.is_multiple_of(KEEPS_BETWEEN_LOOKS) {
-            kept = keeper.remove_old(Config::default(), SystemClock::now_us()).await;
+            kept = keeper.remove_old(config, SystemClock::now_us()).await;
         }
         rounds += 1;
         // Said once: each line would be one more to keep.

@@ -31,6 +31,7 @@ use uuid::Uuid;
 
 pub(crate) use self::context::Context;
 use self::leading::Leading;
+pub use self::logging::LogConfig;
 use self::logging::Logging;
 use self::working::Working;
 use crate::accept;
@@ -42,6 +43,7 @@ use crate::fs::{
 };
 use crate::identity::{Contacts, DataDirectory, Identity, IdentityError};
 use crate::key::ClusterKey;
+pub use crate::logs::{LineFormat, LogFiles};
 use crate::master::{self, Master};
 use crate::membership::{Contact, Gossip, MembershipRef, Role, find_cluster};
 use crate::worker;
@@ -79,8 +81,8 @@ pub struct Config {
     pub slots: Option<usize>,
     /// Whether a query may read the standard input of this process.
     pub standard_input: bool,
-    /// Files of other services whose lines it logs, too. In the last part of a path `*` is any text.
-    pub log_files: Vec<PathBuf>,
+    /// What it logs beside its own lines, and how much it keeps.
+    pub logs: LogConfig,
     /// The clocks that it goes by: those of the machine, but in tests.
     pub clock: ClockRef,
 }
@@ -102,7 +104,7 @@ impl Config {
             join: Vec::new(),
             slots: None,
             standard_input: false,
-            log_files: Vec::new(),
+            logs: LogConfig::default(),
             clock: Arc::new(SystemClock),
         }
     }
@@ -167,7 +169,7 @@ impl Node {
         let (listener, socket) = bind(config.listen).await?;
         let address = found_at(&config, &listener)?;
         let name = config.name.clone().unwrap_or_else(|| context::default_name(&address));
-        let mut log = Logging::begin(&data, (&name, &address), &config.log_files)?;
+        let mut log = Logging::begin(&data, (&name, &address), &config.logs)?;
         let identity = data.identity();
         let caller = Caller::new(&name, identity.cluster_id, config.key.clone());
         let known = identity.cluster_id.filter(|_| belongs);

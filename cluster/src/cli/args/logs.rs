@@ -1,10 +1,15 @@
 //! Arguments of `rainstorm logs`.
 
-use clap::builder::PossibleValue;
-use clap::{Args, ValueEnum};
+use std::path::PathBuf;
+use std::time::Duration;
 
-use super::Target;
-use crate::logs::Level;
+use clap::builder::PossibleValue;
+use clap::{Args, Subcommand, ValueEnum};
+use rainstorm_planner::settings::parse_memory;
+
+use super::{Target, duration};
+use crate::logs::{Level, LineFormat, LogFiles};
+use crate::node::LogConfig;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -13,8 +18,9 @@ Examples:
   rainstorm logs --level warn --since 10m      what was not as it should be
   rainstorm logs --grep 'checkpoint.*failed' -C 3
   rainstorm logs --node worker-1 --since '2001-02-03 04:05' --until '2001-02-03 05:00'
+  rainstorm logs import /var/log/auth.log --format syslog
 Each node searches its own log, and times are in UTC. What nodes had logged that are gone is in the cluster's
-files, but for the last seconds. Where lines may be missing, standard error says of which nodes, and the exit
+files, but for the last second. Where lines may be missing, standard error says of which nodes, and the exit
 status is 2.";
 
 /// How lines are written.
@@ -28,9 +34,11 @@ pub(crate) enum LogFormat {
 }
 
 #[derive(Debug, Clone, Default, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Logs {
+    #[command(subcommand)]
+    pub(crate) command: Option<LogsCommand>,
     /// Go on with what is logged from now on, after the last 10 lines
     #[arg(short, long)]
     pub(crate) follow: bool,
@@ -84,6 +92,59 @@ pub(crate) struct Logs {
     pub(crate) format: LogFormat,
     #[command(flatten)]
     pub(crate) target: Target,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub(crate) enum LogsCommand {
+    /// Add the lines of existing files to a node's log
+    Import(Import),
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Import {
+    #[arg(value_name = "FILE", required = true)]
+    pub(crate) files: Vec<PathBuf>,
+    /// text, json, logfmt, syslog, or a regular expression with named groups such as ts, level and message
+    #[arg(long, default_value = "text")]
+    pub(crate) format: LineFormat,
+    /// Whose log gets them; default: that of the node which is asked
+    #[arg(long, value_name = "NODE")]
+    pub(crate) node: Option<String>,
+    #[command(flatten)]
+    pub(crate) target: Target,
+}
+
+/// What masters and workers are told about their logs.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct NodeLogs {
+    /// Log what other services write into these files, too: '/var/log/*.log', 'json:/srv/*/out'
+    #[arg(long = "log-files", value_name = "[FORMAT:]FILE", value_delimiter = ',')]
+    files: Vec<String>,
+    /// Their format where they name none: text, json, logfmt, syslog, or a regular expression with named groups
+    #[arg(long = "log-format", default_value = "text")]
+    format: LineFormat,
+    /// How long lines are kept
+    #[arg(long = "log-retention", value_name = "DURATION", default_value = "7 d", value_parser = duration)]
+    retention: Duration,
+    /// How much of them is kept, compressed, on this node and again in the cluster's files
+    #[arg(long = "log-size", default_value = "1 gb", value_parser = size)]
+    size: u64,
+}
+
+impl NodeLogs {
+    pub(crate) fn config(&self) -> LogConfig {
+        let files = self.files.iter().filter(|text| !text.is_empty()).map(|text| {
+            let own =
+                text.split_once(':').and_then(|(name, path)| Some((name.parse().ok()?, path)));
+            let (format, path) = own.unwrap_or_else(|| (self.format.clone(), text));
+            LogFiles { pattern: std::path::absolute(path).unwrap_or_else(|_| path.into()), format }
+        });
+        LogConfig { files: files.collect(), kept_time: self.retention, kept_bytes: self.size }
+    }
+}
+
+fn size(text: &str) -> Result<u64, String> {
+    parse_memory(text).ok_or_else(|| "expected a size such as '500 mb'".to_owned())
 }
 
 impl ValueEnum for Level {

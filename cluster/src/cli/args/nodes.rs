@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use super::logs::NodeLogs;
 use super::{Target, duration};
 use crate::cli::output::Format;
 
@@ -148,9 +149,8 @@ pub(crate) struct Master {
     /// Keep data in this directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
-    /// Log what other services write into these files, too; * is any text: '/var/log/*.log'
-    #[arg(long, value_name = "FILE", value_delimiter = ',')]
-    pub(crate) log_files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) logs: NodeLogs,
     /// End when standard input does: for a parent process that may die
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -180,9 +180,8 @@ pub(crate) struct Worker {
     /// What this node shares its fate with, such as a rack
     #[arg(long, value_name = "ZONE", value_parser = node_name)]
     pub(crate) zone: Option<String>,
-    /// Log what other services write into these files, too; * is any text: '/var/log/*.log'
-    #[arg(long, value_name = "FILE", value_delimiter = ',')]
-    pub(crate) log_files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) logs: NodeLogs,
     /// End when standard input does: for a parent process that may die
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,

@@ -19,7 +19,7 @@ use crate::node::{self, Node, StartError};
 
 /// Serves as a master until it is asked to stop.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
-    let Master { data, name, join, listen, advertise, zone, log_files, end_with_stdin } = arguments;
+    let Master { data, name, join, listen, advertise, zone, logs, end_with_stdin } = arguments;
     check_listen(listen, advertise.as_deref(), context)?;
     join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
@@ -30,7 +30,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         zone,
         key,
         join,
-        log_files,
+        logs: logs.config(),
         ..node::Config::new(data, listen)
     };
     let node = lead(config).await?;
@@ -97,7 +97,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
             master: false,
             join: arguments.join.clone(),
             slots: Some(slots),
-            log_files: arguments.log_files.clone(),
+            logs: arguments.logs.config(),
             ..node::Config::new(data, arguments.listen)
         });
         match started.await {

@@ -1,6 +1,7 @@
 //! `rainstorm logs`.
 
 mod follow;
+mod import;
 mod show;
 mod time;
 
@@ -15,7 +16,7 @@ use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use self::follow::Following;
 use self::show::Shown;
 use crate::cli::Context;
-use crate::cli::args::{FsTarget, Logs, Target};
+use crate::cli::args::{FsTarget, Logs, LogsCommand, Target};
 use crate::cli::command::files::open;
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
@@ -36,6 +37,9 @@ const WRITTEN_BYTES: usize = 64 << 10;
 
 /// Shows what nodes have logged.
 pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
+    if let Some(LogsCommand::Import(import)) = &arguments.command {
+        return import::import(import, context).await;
+    }
     let now_us = SystemClock::now_us();
     let request = request(arguments, now_us)?;
     check(&request).map_err(|error| CliError::new(format!("bad --grep: {error}")))?;

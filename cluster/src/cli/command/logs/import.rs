@@ -1,0 +1,106 @@
+//! `rainstorm logs import`.
+
+use std::path::Path;
+
+use prost::Message as _;
+use rainstorm_engine::time::SystemClock;
+use rainstorm_proto::logs::Lines;
+use rainstorm_proto::logs::logs_client::LogsClient;
+use rainstorm_proto::membership::MemberStatus;
+use tokio::io::AsyncReadExt as _;
+
+use super::list;
+use crate::cli::Context;
+use crate::cli::args::{Import, Target};
+use crate::cli::error::{CliError, Result};
+use crate::cli::output::write_results;
+use crate::cli::reach::{owner, reach_or_start};
+use crate::deadline::Connection;
+use crate::dial::{Caller, connection};
+use crate::log_search::{is_gone, record_to_wire};
+use crate::logs::{LineBuffer, LineFormat};
+
+/// Bytes that are read at once.
+const BLOCK_BYTES: usize = 64 << 10;
+/// Bytes of lines that are sent together.
+const SENT_BYTES: usize = 2 << 20;
+/// What files of gzip and zstd begin with.
+const COMPRESSED: [&[u8]; 2] = [b"\x1f\x8b", b"\x28\xb5\x2f\xfd"];
+
+/// Adds the lines of files to the log of a node, which runs for as long where no cluster does.
+pub(super) async fn import(arguments: &Import, context: &Context) -> Result<()> {
+    // Before the first line: whoever tries again would have it twice.
+    for file in &arguments.files {
+        let metadata = std::fs::metadata(file).map_err(|error| unread(file, error))?;
+        if metadata.is_dir() {
+            return Err(unread(file, std::io::ErrorKind::IsADirectory.into()));
+        }
+    }
+    let Target { master, data } = &arguments.target;
+    let runs = master.is_some() || owner(data)?.is_some();
+    let own =
+        if runs { None } else { Some(reach_or_start(&arguments.target, false, context).await?) };
+    let imported = context.interrupt.begin().or_interrupted(import_all(arguments, context)).await;
+    if let Some(cluster) = own {
+        cluster.close().await;
+    }
+    imported
+}
+
+async fn import_all(arguments: &Import, context: &Context) -> Result<()> {
+    let node = choose(arguments, list(&arguments.target, context).await?)?;
+    let connection = connection(&node.address, &Caller::of_command(context.key.clone()));
+    let connection = connection.map_err(|error| CliError::failed("reach a node", &error))?;
+    let mut client = LogsClient::new(connection);
+    for file in &arguments.files {
+        let lines = import_file(file, &arguments.format, &mut client).await?;
+        let told = format!("{}: {lines} lines into the log of {}\n", file.display(), node.name);
+        write_results(told.as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Returns the node that is named, else the one whose address is given, else the master that leads.
+fn choose(arguments: &Import, mut members: Vec<MemberStatus>) -> Result<MemberStatus> {
+    let Import { node, target, .. } = arguments;
+    members.retain(|it| !is_gone(it) && node.as_ref().is_none_or(|name| *name == it.name));
+    let rank = |it: &MemberStatus| (target.master.as_ref() == Some(&it.address), it.leading_term);
+    let unknown = || CliError::new(format!("there is no node {}", node.as_deref().unwrap_or("")));
+    members.into_iter().max_by_key(rank).ok_or_else(unknown)
+}
+
+async fn import_file(
+    path: &Path,
+    format: &LineFormat,
+    client: &mut LogsClient<Connection>,
+) -> Result<usize> {
+    let failed = |error| unread(path, error);
+    let name = std::path::absolute(path).map_err(failed)?.display().to_string();
+    let mut file = tokio::fs::File::open(path).await.map_err(failed)?;
+    let (mut block, mut buffer) = (vec![0; BLOCK_BYTES], LineBuffer::default());
+    let (mut waiting, mut waiting_bytes, mut count) = (Lines::default(), 0, 0);
+    loop {
+        let length = file.read(&mut block).await.map_err(failed)?;
+        if count == 0 && COMPRESSED.iter().any(|mark| block.starts_with(mark)) {
+            return Err(CliError::new(format!("{name} is compressed: import <(zcat {name})")));
+        }
+        let lacks_end = length == 0 && buffer.waiting_bytes() > 0;
+        buffer.push(if lacks_end { b"\n" } else { &block[..length] }, |line| {
+            let line = record_to_wire(&format.record(line, &name, SystemClock::now_us()));
+            (waiting_bytes, count) = (waiting_bytes + line.encoded_len(), count + 1);
+            waiting.lines.push(line);
+        });
+        if length == 0 || waiting_bytes >= SENT_BYTES {
+            waiting_bytes = 0;
+            let sent = client.import(std::mem::take(&mut waiting)).await;
+            sent.map_err(|status| CliError::status(&status))?;
+        }
+        if length == 0 {
+            return Ok(count);
+        }
+    }
+}
+
+fn unread(file: &Path, error: std::io::Error) -> CliError {
+    CliError::io(format!("read {}", file.display()), error)
+}
