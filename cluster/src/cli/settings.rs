@@ -70,6 +70,7 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "log-retention", variable: "RAINSTORM_LOG_RETENTION", commands: NODES },
     Setting { name: "log-size", variable: "RAINSTORM_LOG_SIZE", commands: NODES },
     Setting { name: "master", variable: "RAINSTORM_MASTER", commands: ALL },
+    Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
     Setting { name: "workers", variable: "RAINSTORM_WORKERS", commands: &["local"] },

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use uuid::Uuid;
+
 use super::source::{Answer, Source};
 use crate::logs::Found;
 
@@ -75,6 +77,11 @@ impl Merge {
         self.sources[index].lines.pop_front().map(Merged::Line)
     }
 
+    /// Returns whose line came last.
+    pub(crate) fn last_node(&self) -> Uuid {
+        self.last.map(|index| self.sources[index].source.uuid).unwrap_or_default()
+    }
+
     /// Returns the sources, which may go on, with the numbers of the lines behind those that came.
     pub(crate) fn into_sources(self) -> impl Iterator<Item = (Source, u64)> {
         self.sources.into_iter().map(|merging| (merging.source, merging.next))
@@ -84,7 +91,6 @@ impl Merge {
 #[cfg(test)]
 mod tests {
     use tokio::sync::mpsc;
-    use uuid::Uuid;
 
     use super::*;
     use crate::logs::{Level, Record, Text};

@@ -23,6 +23,8 @@ pub(crate) struct Sources {
     pub(crate) request: SearchRequest,
     /// Only these nodes; empty: all.
     pub(crate) nodes: Vec<String>,
+    /// The numbers of the first lines that are wanted of some nodes.
+    pub(crate) from: BTreeMap<Uuid, u64>,
 }
 
 /// Those who have been asked.
@@ -43,13 +45,19 @@ impl Sources {
         self.nodes.is_empty() || self.nodes.iter().any(|node| node == name)
     }
 
+    fn request_to(&self, node: Uuid) -> SearchRequest {
+        let from = self.from.get(&node).copied().or(self.request.from);
+        SearchRequest { from, ..self.request.clone() }
+    }
+
     /// Asks all nodes at once, and looks into the cluster's files for what they do not have.
     pub(crate) async fn begin(&self, members: &[MemberStatus]) -> Begun {
         let wanted = members.iter().filter(|member| self.wants(&member.name));
         let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| is_gone(member));
         let ask = async |member: &MemberStatus| {
             let MemberStatus { name, address, .. } = member;
-            (name.clone(), Source::ask(name, address, &self.caller, self.request.clone()).await)
+            let request = self.request_to(member.uuid.parse().unwrap_or_default());
+            (name.clone(), Source::ask(name, address, &self.caller, request).await)
         };
         let mut begun = Begun::default();
         // Numbers of the first lines that nodes still have.
@@ -112,16 +120,20 @@ impl Sources {
         for segment in archived(&**files).await.map_err(|error| error.to_string())? {
             let is_of_node =
                 self.nodes.is_empty() || self.nodes.iter().any(|node| segment.is_of(node));
+            if self.from.get(&segment.uuid).is_some_and(|from| segment.first <= *from) {
+                // Those before it end before that line.
+                nodes.remove(&segment.uuid);
+            }
             if is_of_node && is_wanted(&segment) && segment.may_have(since_us) {
                 nodes.entry(segment.uuid).or_default().push(segment);
             }
         }
-        let read = |segments: Vec<Archived>| {
+        let read = |(node, segments): (Uuid, Vec<Archived>)| {
             let name = segments.last().map(|last| last.node().to_owned()).unwrap_or_default();
-            let request = SearchRequest { follow: false, ..self.request.clone() };
+            let request = SearchRequest { follow: false, ..self.request_to(node) };
             Source::read(name, segments, Arc::clone(files), request)
         };
-        Ok(nodes.into_values().map(read).collect())
+        Ok(nodes.into_iter().map(read).collect())
     }
 }
 

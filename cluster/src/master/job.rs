@@ -19,6 +19,8 @@ use crate::logs::EVENTS;
 
 /// Checkpoints of a job that are told of.
 const REMEMBERED_CHECKPOINTS: usize = 10;
+/// What is said of a checkpoint that was under way when tasks were stopped.
+const INTERRUPTED: &str = "interrupted";
 
 /// One run of a job graph.
 #[derive(Debug)]
@@ -146,6 +148,13 @@ impl Job {
 
     pub(super) fn enter(&self, state: JobState, failure: Option<Failure>, now: TimestampMs) {
         let mut seen = self.seen();
+        if state == JobState::Restarting || state.is_end() {
+            let committed = seen.epoch;
+            let open = |it: &&mut client::Checkpoint| it.epoch > committed && it.error.is_empty();
+            if let Some(checkpoint) = seen.checkpoints.back_mut().filter(open) {
+                INTERRUPTED.clone_into(&mut checkpoint.error);
+            }
+        }
         match (state, &failure) {
             (JobState::Restarting, Some(failure)) => {
                 seen.restarts = (seen.restarts.0 + 1, failure.clone().text());
@@ -162,6 +171,7 @@ impl Job {
     pub(super) fn committed(&self, epoch: u64, now: TimestampMs) {
         self.seen().epoch = epoch;
         self.checkpoint(epoch, |checkpoint| {
+            checkpoint.error.clear();
             let duration_ms = now.saturating_sub(checkpoint.triggered_ms);
             checkpoint.duration_ms = u64::try_from(duration_ms).unwrap_or(0);
             let (job_id, bytes, elapsed_ms) = (&self.id, checkpoint.state_bytes, checkpoint.duration_ms);
@@ -347,7 +357,7 @@ impl Job {
         let (state, failure) = self.state.borrow().clone();
         let seen = self.seen();
         let failed = seen.checkpoints.back().filter(|last| !last.error.is_empty());
-        let failed = failed.filter(|_| !state.is_end());
+        let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
         client::Job {
             id: self.id.as_str().to_owned(),

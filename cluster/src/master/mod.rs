@@ -54,6 +54,7 @@ use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_planner::Planner;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::master_server::MasterServer;
+use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::{Mutex, watch};
 use tonic::Status;
 
@@ -138,6 +139,16 @@ impl Master {
     /// Goes on with the scripts that were submitted to the last master and had not ended with it.
     pub fn take_up_submitted(&self) {
         tokio::spawn(submitted::take_up(Arc::clone(&self.shared)));
+    }
+
+    /// Lists all jobs with their tasks, newest first.
+    pub(crate) fn jobs(&self) -> Vec<rainstorm_proto::client::Job> {
+        self.shared.jobs.list_with_tasks()
+    }
+
+    /// Lists all nodes, with what people have asked of each.
+    pub(crate) fn members(&self) -> Vec<MemberStatus> {
+        self.shared.members()
     }
 
     /// Returns when all jobs have ended, one way or another.

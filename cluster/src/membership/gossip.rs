@@ -103,6 +103,12 @@ impl Gossip {
         self.caller.version()
     }
 
+    /// Returns how many packets were of no use.
+    pub(crate) fn dropped_packets(&self) -> u64 {
+        let state = self.lock();
+        state.garbage + state.foreign
+    }
+
     pub(crate) fn refusals(&self) -> &Refusals {
         &self.refusals
     }

@@ -1,3 +1,41 @@
 //! What a cluster tells of itself.
+//!
+//! - [`samples`]: a node's figures; [`http`]: the same for Prometheus, and whether the node is well
+//! - [`service`]: a node's rows of the tables of the schema `rainstorm`, written by [`rows`]
+//! - [`tables`]: puts them together for a query; [`log_table`]: the same for the logs
+//! - [`summary`]: measures of tasks, for people
 
+pub(crate) mod http;
+mod log_table;
+mod rows;
+mod samples;
+mod service;
 pub(crate) mod summary;
+mod tables;
+
+use std::sync::Arc;
+
+pub(crate) use self::tables::ClusterTables;
+use crate::fs::{Chunks, Sdfs};
+use crate::master::{self, Master};
+use crate::membership::Gossip;
+use crate::node::Context;
+use crate::worker::Worker;
+
+/// Looks at the parts of a node when somebody asks: none of them knows of it. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Monitor {
+    pub(crate) node: Context,
+    pub(crate) gossip: Arc<Gossip>,
+    pub(crate) chunks: Chunks,
+    /// The records and who leads, where it is a master.
+    pub(crate) files: Option<Sdfs>,
+    pub(crate) current: Option<master::Current>,
+    pub(crate) worker: Option<Worker>,
+}
+
+impl Monitor {
+    fn leader(&self) -> Option<Arc<Master>> {
+        self.current.as_ref()?.borrow().clone()
+    }
+}

@@ -10,10 +10,10 @@ use rainstorm_engine::storage::{LocalStore, Storage};
 use rainstorm_engine::time::ClockRef;
 
 use super::Config;
-use super::system_tables::TablesOfNode;
 use crate::dial::{Caller, Route};
 use crate::identity::Identity;
 use crate::membership::{Member, MembershipRef, NodeId, Role};
+use crate::monitor::ClusterTables;
 
 /// Who a node is, and what its parts work with. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -46,7 +46,7 @@ impl Context {
         let files = Arc::clone(&self.files);
         let storage = Storage::new([("sdfs".to_owned(), files), ("file".to_owned(), local)]);
         let storage = if self.standard_input { storage.with_standard_input() } else { storage };
-        let storage = storage.with_system(Arc::new(TablesOfNode::new(self)));
+        let storage = storage.with_system(Arc::new(ClusterTables(self.clone())));
         Ok(ConnectorContext { storage, clock: Arc::clone(&self.clock) })
     }
 

@@ -6,7 +6,7 @@
 mod context;
 mod leading;
 mod logging;
-mod system_tables;
+mod server;
 mod working;
 
 use std::net::SocketAddr;
@@ -17,43 +17,31 @@ use std::time::Duration;
 use object_store::ObjectStore;
 use rainstorm_engine::Error;
 use rainstorm_engine::time::{ClockRef, SystemClock};
-use rainstorm_proto::chunks::chunks_server;
-use rainstorm_proto::files::files_server;
-use rainstorm_proto::masters::masters_server;
-use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Code;
-use tonic::service::InterceptorLayer;
-use tonic::transport::Server;
 use uuid::Uuid;
 
 pub(crate) use self::context::Context;
 use self::leading::Leading;
 pub use self::logging::LogConfig;
 use self::logging::Logging;
+use self::server::{Listeners, serve};
 use self::working::Working;
-use crate::accept;
 use crate::dial::{Caller, Route};
-use crate::exchange::MAX_MESSAGE_BYTES;
-use crate::fs::{
-    self, Chunks, ChunksServer, FilesServer, MastersServer, RemoteStore, RoutedStore, Sdfs,
-    SdfsStore,
-};
+use crate::fs::{self, Chunks, RemoteStore, RoutedStore, Sdfs, SdfsStore};
 use crate::identity::{Contacts, DataDirectory, Identity, IdentityError};
 use crate::key::ClusterKey;
 pub use crate::logs::{LineFormat, LogFiles};
-use crate::master::{self, Master};
+use crate::master::Master;
 use crate::membership::{Contact, Gossip, MembershipRef, Role, find_cluster};
-use crate::worker;
+use crate::monitor::Monitor;
 
 /// Time between two looks for other masters.
 const MEET_INTERVAL: Duration = Duration::from_secs(1);
 /// How long other nodes may take to get chunks from one that is to end.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(20);
-/// How many ports are tried where any will do.
-const PORT_TRIES: u32 = 100;
 
 /// What a node is started with.
 #[derive(Debug, Clone)]
@@ -64,6 +52,8 @@ pub struct Config {
     pub name: Option<String>,
     /// Where it listens; port 0 takes any free one.
     pub listen: SocketAddr,
+    /// Where it serves metrics and health as well, without the cluster's key.
+    pub metrics_listen: Option<SocketAddr>,
     /// `HOST:PORT` where others find it, if that is not where it listens.
     pub advertise: Option<String>,
     /// What it shares a fate with, such as a rack.
@@ -96,6 +86,7 @@ impl Config {
             data,
             name: None,
             listen,
+            metrics_listen: None,
             advertise: None,
             zone: None,
             key: None,
@@ -166,8 +157,8 @@ impl Node {
         }
         // A master goes on with the cluster of its directory, whoever else is there yet.
         let belongs = config.master && data.identity().cluster_id.is_some();
-        let (listener, socket) = bind(config.listen).await?;
-        let address = found_at(&config, &listener)?;
+        let (listeners, socket) = Listeners::bind(&config).await?;
+        let address = listeners.address(&config)?;
         let name = config.name.clone().unwrap_or_else(|| context::default_name(&address));
         let mut log = Logging::begin(&data, (&name, &address), &config.logs)?;
         let identity = data.identity();
@@ -200,10 +191,16 @@ impl Node {
         let leading = leading(files.as_ref(), &context, &gossip, config.takes_up).await?;
         let worker = config.slots.map(|slots| Working::new(&context, slots)).transpose()?;
         let stop = CancellationToken::new();
-        let current = leading.as_ref().map(Leading::current);
         log.keep(&context);
-        let parts = Parts { files, chunks: &chunks, current, worker: &worker, log: &log };
-        let serving = serve(&context, listener, &gossip, parts, stop.clone())?;
+        let parts = Monitor {
+            node: context.clone(),
+            gossip: Arc::clone(&gossip),
+            chunks: chunks.clone(),
+            files,
+            current: leading.as_ref().map(Leading::current),
+            worker: worker.as_ref().map(Working::worker),
+        };
+        let serving = serve(parts, &log, listeners, stop.clone())?;
         let gossiping = tokio::spawn(Arc::clone(&gossip).run());
         let node = Self {
             context,
@@ -402,91 +399,4 @@ async fn contact(
             .await
             .map_err(|(peer, reason)| StartError::Refused { peer, reason }),
     }
-}
-
-/// Returns where others find a node.
-fn found_at(config: &Config, listener: &TcpListener) -> Result<String, Error> {
-    let address = listener.local_addr().map_err(|error| failed(config.listen, error))?;
-    Ok(config.advertise.clone().unwrap_or_else(|| address.to_string()))
-}
-
-fn failed(listen: SocketAddr, error: std::io::Error) -> Error {
-    Error::io(format!("listen on {listen}"), error)
-}
-
-/// Opens the two sockets of a node, for its services and for gossip, at one port. Where any will do, one
-/// is found that is free for both.
-async fn bind(listen: SocketAddr) -> Result<(TcpListener, UdpSocket), Error> {
-    let mut tries = PORT_TRIES;
-    loop {
-        let listener = TcpListener::bind(listen).await.map_err(|error| failed(listen, error))?;
-        let address = listener.local_addr().map_err(|error| failed(listen, error))?;
-        match UdpSocket::bind(address).await {
-            Ok(socket) => return Ok((listener, socket)),
-            Err(_) if listen.port() == 0 && tries > 0 => tries -= 1,
-            Err(error) => return Err(failed(address, error)),
-        }
-    }
-}
-
-/// What of a node others ask something of.
-struct Parts<'a> {
-    files: Option<Sdfs>,
-    chunks: &'a Chunks,
-    current: Option<master::Current>,
-    worker: &'a Option<Working>,
-    log: &'a Logging,
-}
-
-/// Serves what the node does for others.
-fn serve(
-    context: &Context,
-    listener: TcpListener,
-    gossip: &Arc<Gossip>,
-    parts: Parts<'_>,
-    stop: CancellationToken,
-) -> Result<JoinHandle<()>, Error> {
-    let masters = parts.files.clone().map(|files| {
-        masters_server::MastersServer::new(MastersServer(files))
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES)
-    });
-    let files = parts.files.map(|files| {
-        files_server::FilesServer::new(FilesServer::new(files))
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES)
-    });
-    let chunks = chunks_server::ChunksServer::new(ChunksServer(parts.chunks.clone()))
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    let (caller, refusals) = (context.caller.clone(), gossip.refusals().clone());
-    let key = caller.key().map(ClusterKey::of_server).transpose();
-    let key = key.map_err(|error| Error::Internal(error.to_string()))?;
-    let guard = refusals.clone();
-    let server = worker::tuned(Server::builder())
-        .layer(InterceptorLayer::new(move |request| guard.guard(&caller, request)))
-        .add_service(gossip.service())
-        .add_service(chunks)
-        .add_service(parts.log.service(context))
-        .add_optional_service(files)
-        .add_optional_service(masters)
-        .add_optional_service(parts.current.clone().map(master::client_service))
-        .add_optional_service(parts.current.map(master::worker_service))
-        .add_optional_service(parts.worker.as_ref().map(Working::service));
-    let stopped = stop.cancelled_owned();
-    Ok(tokio::spawn(async move {
-        let served = match key {
-            Some(key) => {
-                let connections = accept::sealed(listener, key, refusals);
-                server.serve_with_incoming_shutdown(connections, stopped).await
-            }
-            None => {
-                let connections = accept::open(listener, refusals);
-                server.serve_with_incoming_shutdown(connections, stopped).await
-            }
-        };
-        if let Err(error) = served {
-            tracing::error!(error = %error, "the node's server ended");
-        }
-    }))
 }

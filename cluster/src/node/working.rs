@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use rainstorm_engine::Result;
-use rainstorm_proto::worker::worker_server::WorkerServer;
 
 use super::Context;
 use crate::codec;
@@ -35,8 +34,8 @@ impl Working {
         Ok(Self { name: context.name.clone(), worker, master })
     }
 
-    pub(super) fn service(&self) -> WorkerServer<Worker> {
-        self.worker.service()
+    pub(super) fn worker(&self) -> Worker {
+        self.worker.clone()
     }
 
     /// Has the tasks here move to other workers.

@@ -34,6 +34,7 @@ use datafusion::execution::TaskContext;
 use object_store::ObjectStore;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::{Error, JobId, Result};
+use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker::worker_server::WorkerServer;
 use tonic::Status;
 
@@ -109,6 +110,18 @@ impl Worker {
         WorkerServer::new(self.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Returns what each task here has done so far, with its job.
+    pub(crate) fn measures(&self) -> Vec<(JobId, TaskMeasures)> {
+        let of_attempt = |attempt: &Arc<Attempt>| {
+            std::iter::repeat(attempt.id().job.clone()).zip(attempt.measures())
+        };
+        self.jobs()
+            .values()
+            .filter_map(|known| known.running.as_ref())
+            .flat_map(of_attempt)
+            .collect()
     }
 
     /// Stops all tasks, without snapshots, and returns when they have stopped.

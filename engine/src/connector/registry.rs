@@ -120,7 +120,7 @@ const ENTRIES: &[Entry] = &[
         prefixes: &[],
         source: Some(|spec, context| shared_source(SystemSource::new(spec, context))),
         sink: None,
-        enforces: None,
+        enforces: Some(system::enforces),
         overlap: None,
         awaits_watermark: None,
         comes_once: None,

@@ -1,4 +1,4 @@
-//! The source `system`: a table that the system has of itself, as it is when it is read.
+//! The source `system`: a table that the system has of itself, as it is when it is read or as it grows.
 
 use std::sync::Arc;
 
@@ -6,27 +6,51 @@ use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::compute::cast;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::{Expr, Operator};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_plan::filter::batch_filter;
 use futures::stream::{BoxStream, StreamExt as _};
 
-use super::{ConnectorContext, Read, Source, Split, SplitReader};
+use super::counted::option;
+use super::{ConnectorContext, Read, Source, Split, SplitReader, TableOptions};
 use crate::graph::SourceSpec;
 use crate::held::held_bytes;
-use crate::storage::Storage;
+use crate::storage::{Storage, SystemRows, SystemScan};
 use crate::{Error, Result};
 
 /// The options of the connector.
-pub const OPTIONS: &[&str] = &["table"];
+pub const OPTIONS: &[&str] = &["table", "follow"];
 
 /// The position before the first row.
-const BEGIN: &str = "begin";
-/// The position from then on.
+const BEGIN: &str = "";
+/// The position from then on, of a table that is not followed.
 const READ: &str = "read";
+
+/// Tells whether a filter compares a column with a constant. A table that is followed leaves out nothing: each
+/// row tells how far time is.
+pub(super) fn enforces(table: &TableOptions, filter: &Expr) -> bool {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq};
+    let Expr::BinaryExpr(filter) = filter else { return false };
+    !table.options.contains_key("follow")
+        && matches!(filter.op, Eq | Gt | GtEq | Lt | LtEq)
+        && matches!((&*filter.left, &*filter.right), (Expr::Column(_), Expr::Literal(..)))
+}
+
+fn comparison(filter: &Arc<dyn PhysicalExpr>) -> Option<(String, Operator, ScalarValue)> {
+    let filter = filter.downcast_ref::<BinaryExpr>()?;
+    let column = filter.left().downcast_ref::<Column>()?;
+    let constant = filter.right().downcast_ref::<Literal>()?;
+    Some((column.name().to_owned(), *filter.op(), constant.value().clone()))
+}
 
 /// Reads a table of the system.
 #[derive(Debug)]
 pub struct SystemSource {
     table: String,
-    schema: SchemaRef,
+    follows: bool,
+    spec: SourceSpec,
     storage: Storage,
 }
 
@@ -39,14 +63,19 @@ impl SystemSource {
         let table = spec.options.get("table").cloned().ok_or_else(|| {
             Error::Invalid("connector 'system' needs the option 'table'".to_owned())
         })?;
-        Ok(Self { table, schema: Arc::clone(&spec.schema), storage: context.storage.clone() })
+        let follows = option(&spec.options, "follow", "true or false")?.unwrap_or(false);
+        Ok(Self { table, follows, spec: spec.clone(), storage: context.storage.clone() })
     }
 }
 
 #[async_trait]
 impl Source for SystemSource {
     fn bounded(&self) -> bool {
-        true
+        !self.follows
+    }
+
+    fn waits(&self) -> bool {
+        self.follows
     }
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
@@ -54,41 +83,46 @@ impl Source for SystemSource {
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
-        if split.position != BEGIN {
+        if split.position != BEGIN && !self.follows {
             return Err(Error::Restore {
                 what: format!("table '{}' of the system", self.table),
                 reason: "it is another one by now, and has to be read from its beginning"
                     .to_owned(),
             });
         }
-        let rows = self.storage.system()?.read(&self.table).await?;
-        Ok(Box::new(SystemReader {
-            rows,
-            schema: Arc::clone(&self.schema),
-            position: BEGIN,
-            held_bytes: 0,
-        }))
+        let rows = self.storage.system()?.read(SystemScan {
+            table: self.table.clone(),
+            comparisons: self.spec.filters.iter().filter_map(comparison).collect(),
+            follows: self.follows.then(|| split.position.clone()),
+        });
+        let (spec, position) = (self.spec.clone(), split.position.clone());
+        Ok(Box::new(SystemReader { rows, spec, position, held_bytes: 0 }))
     }
 }
 
 struct SystemReader {
-    rows: BoxStream<'static, Result<RecordBatch>>,
-    schema: SchemaRef,
-    position: &'static str,
+    rows: BoxStream<'static, Result<SystemRows>>,
+    spec: SourceSpec,
+    position: String,
     held_bytes: usize,
 }
 
 #[async_trait]
 impl SplitReader for SystemReader {
     async fn read(&mut self) -> Result<Read> {
-        let Some(rows) = self.rows.next().await.transpose()? else { return Ok(Read::End) };
-        self.position = READ;
-        self.held_bytes = held_bytes(&rows);
-        Ok(Read::Rows(chosen(&rows, &self.schema)?))
+        let Some(next) = self.rows.next().await.transpose()? else { return Ok(Read::End) };
+        self.position = next.position.unwrap_or_else(|| READ.to_owned());
+        self.held_bytes = held_bytes(&next.rows);
+        let mut rows = chosen(&next.rows, &self.spec.table_schema)?;
+        for filter in &self.spec.filters {
+            rows = batch_filter(&rows, filter)
+                .map_err(|error| Error::compute("filter rows", error))?;
+        }
+        Ok(Read::Rows(chosen(&rows, &self.spec.schema)?))
     }
 
     fn position(&self) -> String {
-        self.position.to_owned()
+        self.position.clone()
     }
 
     fn skipped_rows(&self) -> u64 {
@@ -134,14 +168,13 @@ mod tests {
     #[derive(Debug)]
     struct Numbers;
 
-    #[async_trait]
     impl SystemTables for Numbers {
-        async fn read(&self, table: &str) -> Result<BoxStream<'static, Result<RecordBatch>>> {
-            assert_eq!(table, "numbers");
+        fn read(&self, scan: SystemScan) -> BoxStream<'static, Result<SystemRows>> {
+            assert_eq!(scan.table, "numbers");
             let numbers: ArrayRef = Arc::new(Int32Array::from(vec![1, 2]));
             let names: ArrayRef = Arc::new(StringArray::from(vec!["one", "two"]));
             let rows = RecordBatch::try_from_iter([("name", names), ("n", numbers)]).unwrap();
-            Ok(stream::iter([Ok(rows)]).boxed())
+            stream::iter([Ok(SystemRows { rows, position: None })]).boxed()
         }
     }
 

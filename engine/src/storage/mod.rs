@@ -15,7 +15,7 @@ use object_store::path::Path;
 
 pub(crate) use input::{Input, InputBlocks};
 pub use local::LocalStore;
-pub use system::SystemTables;
+pub use system::{SystemRows, SystemScan, SystemTables};
 
 use crate::{Error, Result};
 

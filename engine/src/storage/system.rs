@@ -3,18 +3,35 @@
 use std::fmt::Debug;
 
 use arrow::array::RecordBatch;
-use async_trait::async_trait;
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::Operator;
 use futures::stream::BoxStream;
 
 use crate::Result;
 
-/// Tables that are in no file, such as the lines that have been logged. The engine knows nothing of them but that
-/// they end.
-#[async_trait]
+/// Tables that are in no file, such as the lines that have been logged.
 pub trait SystemTables: Debug + Send + Sync {
-    /// Begins to read a table as it is now. Its rows have all columns that it has.
-    ///
-    /// # Errors
-    /// `Invalid` where there is no such table, and others where it cannot be read.
-    async fn read(&self, table: &str) -> Result<BoxStream<'static, Result<RecordBatch>>>;
+    /// Reads a table, with all its columns. It fails with `Invalid` where there is no such table.
+    fn read(&self, scan: SystemScan) -> BoxStream<'static, Result<SystemRows>>;
+}
+
+/// What is read of a table.
+#[derive(Debug, Clone)]
+pub struct SystemScan {
+    /// The table's name.
+    pub table: String,
+    /// Comparisons of columns with constants. Rows that fail one need not be read.
+    pub comparisons: Vec<(String, Operator, ScalarValue)>,
+    /// `None` for the table as it is now. Else it is followed for ever from this position on, the first of
+    /// which is empty.
+    pub follows: Option<String>,
+}
+
+/// Some rows of a table.
+#[derive(Debug)]
+pub struct SystemRows {
+    /// The rows.
+    pub rows: RecordBatch,
+    /// The position behind them, where the table is followed.
+    pub position: Option<String>,
 }

@@ -30,6 +30,7 @@ use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 use self::relation::PlannedRelation;
 use crate::catalog::{
     CatalogTable, Column as TableColumn, ColumnKind, Relation, TableDefinition, ViewDefinition,
+    followed,
 };
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
@@ -46,6 +47,14 @@ use crate::types::{coarser_unit, with_declared_digits};
 /// What DataFusion or the windowing tables complain about.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
     Binder::new(context).query(query)
+}
+
+/// Binds a query that goes on with the cluster's logs as they grow, where it reads them.
+///
+/// # Errors
+/// As [`bind_query`].
+pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
+    Binder { follows: true, ..Binder::new(context) }.query(query)
 }
 
 /// Binds a view.
@@ -84,6 +93,8 @@ struct Binder<'a> {
     relation_planners: Vec<Arc<dyn RelationPlanner>>,
     /// Views that are being bound: one that is built on itself is refused.
     open_views: RefCell<Vec<String>>,
+    /// Whether logs are a stream.
+    follows: bool,
 }
 
 impl<'a> Binder<'a> {
@@ -98,6 +109,7 @@ impl<'a> Binder<'a> {
                 Arc::new(temporal::TemporalTablePlanner),
             ],
             open_views: RefCell::default(),
+            follows: false,
         }
     }
 
@@ -217,7 +229,9 @@ fn physical(name: &str) -> Expr {
 impl ContextProvider for Binder<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
         match self.context.session.relation(name.table()) {
-            Some(Relation::Table(table)) => self.table(table),
+            Some(Relation::Table(table)) => {
+                self.table(followed(table).filter(|_| self.follows).as_ref().unwrap_or(table))
+            }
             Some(Relation::View(view)) => self.view(view),
             None => plan_err!("there is no table or view '{name}'"),
         }

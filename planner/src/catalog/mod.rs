@@ -11,7 +11,7 @@ use rainstorm_engine::connector::TableOptions;
 use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
-pub(crate) use self::system::system_tables;
+pub(crate) use self::system::{followed, system_tables};
 use crate::statement::{ObjectKind, TableOption};
 
 /// A table: its columns and where its rows are.

@@ -3,73 +3,125 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use arrow::datatypes::{DataType, Field, Fields, IntervalMonthDayNano, TimeUnit};
+use arrow::datatypes::IntervalMonthDayNano;
 use sqlparser::ast::{BinaryOperator, Expr, Ident};
-use sqlparser::tokenizer::Span;
+use sqlparser::dialect::GenericDialect;
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::{Span, Token};
 
 use super::{Catalog, Column, ColumnKind, Relation, TableDefinition};
-use crate::parse::interval;
+use crate::parse::{interval, parse_declared};
 
-/// The schema that they seem to be in.
-const SCHEMA: &str = "rainstorm";
+const LOGS: &str = "rainstorm.logs";
+
+/// What the cluster is asked for when a query runs.
+const OF_CLUSTER: [(&str, &str); 9] = [
+    (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
+         subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
+    ("rainstorm.members", "name STRING, state STRING, roles STRING, slots INT, rtt_ms DOUBLE, since TIMESTAMP(3),
+         address STRING, incarnation BIGINT, uuid STRING, version STRING, zone STRING, admin_state STRING"),
+    ("rainstorm.jobs", "job_id STRING, name STRING, state STRING, started TIMESTAMP(3), ended TIMESTAMP(3),
+         rows_in BIGINT, rows_out BIGINT, checkpoint BIGINT, parallelism INT, generation BIGINT,
+         attempt INT, restarts INT, error STRING"),
+    ("rainstorm.tasks", "job_id STRING, stage INT, subtask INT, attempt INT, node STRING, operators STRING,
+         rows_in BIGINT, rows_out BIGINT, busy_ms DOUBLE, idle_ms DOUBLE, back_pressured_ms DOUBLE"),
+    ("rainstorm.operators", "job_id STRING, stage INT, ordinal INT, operator STRING, subtask INT, node STRING,
+         rows_in BIGINT, rows_out BIGINT, batches_in BIGINT, batches_out BIGINT, bytes_in BIGINT,
+         bytes_out BIGINT, busy_ms DOUBLE, late_rows BIGINT, state_bytes BIGINT,
+         watermark TIMESTAMP(3), lag_ms BIGINT"),
+    ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,
+         alignment_ms BIGINT, state_bytes BIGINT, error STRING"),
+    ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),
+    ("rainstorm.chunks", "node STRING, hash STRING, size BIGINT"),
+    ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
+];
+
+/// What the session knows when a query is planned.
+const OF_SESSION: [(&str, &str); 6] = [
+    ("rainstorm.settings", "key STRING, value STRING, description STRING"),
+    ("rainstorm.functions", "name STRING, kind STRING"),
+    ("information_schema.schemata", "catalog_name STRING, schema_name STRING"),
+    (
+        "information_schema.tables",
+        "table_catalog STRING, table_schema STRING, table_name STRING, table_type STRING",
+    ),
+    (
+        "information_schema.views",
+        "table_catalog STRING, table_schema STRING, table_name STRING, view_definition STRING",
+    ),
+    (
+        "information_schema.columns",
+        "table_catalog STRING, table_schema STRING, table_name STRING, column_name STRING,
+         ordinal_position INT, is_nullable STRING, data_type STRING",
+    ),
+];
 
 /// Returns all of them.
 pub(crate) fn system_tables() -> &'static Catalog {
     static TABLES: LazyLock<Catalog> = LazyLock::new(|| {
+        let of_cluster = OF_CLUSTER.map(|(name, columns)| {
+            let table =
+                table(name, columns, "system", ("table", name.trim_start_matches("rainstorm.")));
+            // No line of a log that ends is late, however old one is that was imported.
+            let watermark =
+                (name == LOGS).then(|| delayed(IntervalMonthDayNano::new(0, 36_500, 0)));
+            TableDefinition { watermark, ..table }
+        });
+        let of_session =
+            OF_SESSION.map(|(name, columns)| table(name, columns, "values", ("rows", "")));
         let mut tables = Catalog::default();
-        tables.put_relation(Relation::Table(Arc::new(logs())));
+        for table in of_cluster.into_iter().chain(of_session) {
+            tables.put_relation(Relation::Table(Arc::new(table)));
+        }
         tables
     });
     &TABLES
 }
 
-fn a_minute_before(column: &str) -> Expr {
-    let minute = IntervalMonthDayNano::new(0, 0, 60_000_000_000);
-    Expr::BinaryOp {
-        left: Box::new(Expr::Identifier(Ident::new(column))),
-        op: BinaryOperator::Minus,
-        right: Box::new(interval::of_parts(minute, Span::empty())),
+/// Returns the logs as a stream that never ends, if that is the table.
+pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> {
+    (table.name == LOGS && table.connector == "system").then(|| {
+        // Longer than it takes to find that a node is dead and to read its last lines elsewhere.
+        let watermark = Some(delayed(IntervalMonthDayNano::new(0, 0, 10_000_000_000)));
+        let mut table = TableDefinition { watermark, ..table.clone() };
+        table.options.insert("follow".to_owned(), "true".to_owned());
+        Arc::new(table)
+    })
+}
+
+fn delayed(by: IntervalMonthDayNano) -> (String, Expr) {
+    let left = Box::new(Expr::Identifier(Ident::new("ts")));
+    let right = Box::new(interval::of_parts(by, Span::empty()));
+    ("ts".to_owned(), Expr::BinaryOp { left, op: BinaryOperator::Minus, right })
+}
+
+fn table(
+    name: &str,
+    columns: &str,
+    connector: &str,
+    (key, value): (&str, &str),
+) -> TableDefinition {
+    TableDefinition {
+        name: name.to_owned(),
+        columns: parse_columns(columns).expect("tests read each table"),
+        watermark: None,
+        primary_key: Vec::new(),
+        partitioned_by: Vec::new(),
+        connector: connector.to_owned(),
+        options: BTreeMap::from([(key.to_owned(), value.to_owned())]),
+        temporary: false,
+        comment: None,
     }
 }
 
-/// What all nodes have logged.
-fn logs() -> TableDefinition {
-    let text = || (DataType::Utf8, "STRING");
-    let number = || (DataType::Int32, "INT");
-    let entry = [("key", false), ("value", true)];
-    let entry =
-        Fields::from(entry.map(|(name, has)| Field::new(name, DataType::Utf8, has)).to_vec());
-    let entries = Field::new("entries", DataType::Struct(entry), false);
-    let columns = [
-        ("ts", (DataType::Timestamp(TimeUnit::Millisecond, None), "TIMESTAMP(3)")),
-        ("node", text()),
-        ("level", text()),
-        ("target", text()),
-        ("job_id", text()),
-        ("operator", text()),
-        ("subtask", number()),
-        ("attempt", number()),
-        ("message", text()),
-        ("fields", (DataType::Map(Arc::new(entries), false), "MAP<STRING, STRING>")),
-    ];
-    let columns = columns.map(|(name, (data_type, declared))| Column {
-        name: name.to_owned(),
-        data_type,
-        declared: declared.to_owned(),
-        nullable: true,
-        kind: ColumnKind::Physical,
-        comment: None,
-    });
-    TableDefinition {
-        name: format!("{SCHEMA}.logs"),
-        columns: columns.to_vec(),
-        // Lines of a node come as they were said, and those of others beside them by their times.
-        watermark: Some(("ts".to_owned(), a_minute_before("ts"))),
-        primary_key: Vec::new(),
-        partitioned_by: Vec::new(),
-        connector: "system".to_owned(),
-        options: BTreeMap::from([("table".to_owned(), "logs".to_owned())]),
-        temporary: false,
-        comment: Some("what all nodes have logged".to_owned()),
+fn parse_columns(text: &str) -> Option<Vec<Column>> {
+    let mut parser = Parser::new(&GenericDialect).try_with_sql(text).ok()?;
+    let mut columns = Vec::new();
+    while columns.is_empty() || parser.consume_token(&Token::Comma) {
+        let name = parser.parse_identifier().ok()?.value;
+        let (data_type, declared) = parse_declared(&mut parser).ok()?;
+        let kind = ColumnKind::Physical;
+        columns.push(Column { name, data_type, declared, nullable: true, kind, comment: None });
     }
+    Some(columns)
 }

@@ -18,6 +18,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
+pub(crate) use self::types::parse_declared;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 use crate::settings::PARALLELISM_MAX;
 use crate::statement::{Drop, ObjectKind, ParsedStatement, Show, Statement};
@@ -160,7 +161,7 @@ impl StatementParser<'_> {
                     let message = format!("{word} {how} is not supported");
                     return Err(SqlError::at(SqlErrorCode::Unsupported, span, message));
                 }
-                Ok(Statement::Describe(self.parse_name()?))
+                Ok(Statement::Describe(self.parse_dotted_name()?))
             }
             "SHOW" => self.parse_show(),
             "ALTER" if self.accept("JOB") => self.parse_alter_job(),

@@ -81,6 +81,22 @@ impl StatementParser<'_> {
         Ok(Statement::Insert(inserts))
     }
 
+    /// Reads a name that may be that of a table of the system, which has its schema in it.
+    pub(super) fn parse_dotted_name(&mut self) -> Result<Ident, SqlError> {
+        let [_, second] = self.parser.peek_tokens();
+        let is_schema = self.next_is("rainstorm") || self.next_is("information_schema");
+        if !is_schema || second != Token::Period {
+            return self.parse_name();
+        }
+        let schema = self.parser.parse_identifier()?;
+        self.parser.next_token();
+        let name = self.parse_name()?;
+        Ok(Ident::with_span(
+            schema.span.union(&name.span),
+            format!("{}.{}", schema.value, name.value),
+        ))
+    }
+
     pub(super) fn parse_job_name(&mut self) -> Result<String, SqlError> {
         Ok(match &self.parser.peek_token_ref().token {
             Token::SingleQuotedString(_) => self.parse_text(self.end)?.value,

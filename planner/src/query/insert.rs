@@ -16,7 +16,6 @@ use super::batch::{self, BatchPlan};
 use super::mode::{Inputs, Planned, choose};
 use super::output::Output;
 use crate::analysis::{awaits_watermark, overlap};
-use crate::bind::bind_query;
 use crate::catalog::{CatalogTable, TableDefinition};
 use crate::coerce::{Engine, check_constants, coerce, prepare};
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
@@ -71,10 +70,11 @@ impl BoundInsert {
         let table = &Arc::new(table.with_options(&insert.options));
         let place =
             |error: DataFusionError| from_datafusion_in_query(&error, context, &insert.source);
-        let bound = bind_query(context, &insert.source).map_err(place)?;
+        let settings = &context.session.settings;
+        let follows = !insert.overwrite && settings.runtime_mode() != RuntimeMode::Batch;
+        let bound = super::system::bind(context, &insert.source, follows).map_err(place)?;
         let inputs = Inputs::of(&bound).map_err(place)?;
         let reads = tables_of(&bound).map_err(place)?;
-        let settings = &context.session.settings;
         let assigned = |bound, engine| {
             let prepared = prepare(bound, engine, context.functions).map_err(place)?;
             let typed = coerce(prepared.clone(), context).map_err(place)?;

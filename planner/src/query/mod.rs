@@ -6,6 +6,7 @@ mod constants;
 mod insert;
 mod mode;
 mod output;
+mod system;
 mod written;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use self::batch::BatchPlan;
 pub(crate) use self::insert::BoundInsert;
 use self::mode::{Inputs, Planned, choose};
 use self::output::Output;
+pub(crate) use self::system::functions;
 use crate::bind::{bind_query, bind_view};
 use crate::catalog::ViewDefinition;
 use crate::coerce::{Engine, typed};
@@ -31,7 +33,7 @@ use crate::lower::{Lowering, Share, results_of};
 use crate::rewrite::rewrite;
 use crate::script::{JobPlan, QueryOutput, Step};
 use crate::session::QueryContext;
-use crate::settings::Settings;
+use crate::settings::{RuntimeMode, Settings};
 use crate::stream::{Results, derive};
 
 /// Plans a SELECT whose names are resolved: for DataFusion where the mode says so, all its tables
@@ -59,7 +61,8 @@ fn select(
     query: &Query,
 ) -> Result<Planned<Streamed, BatchPlan>, SqlErrors> {
     let place = |error: DataFusionError| from_datafusion_in_query(&error, context, query);
-    let bound = bind_query(context, query).map_err(place)?;
+    let mode = context.session.settings.runtime_mode();
+    let bound = system::bind(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?;
     let stream = |share| {
         let plan = typed(bound.clone(), Engine::Streams, context).map_err(place)?;
@@ -71,7 +74,6 @@ fn select(
         BatchPlan::of(plan.map_err(place)?, &context.session.settings)
             .map_err(|error| from_datafusion_in(&error, query))
     };
-    let mode = context.session.settings.runtime_mode();
     choose(mode, &inputs, inputs.are_files, stream, batch)
 }
 

@@ -149,6 +149,9 @@ pub(crate) struct Master {
     /// Keep data in this directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
+    /// Serve /metrics, /healthz and /readyz here, too: at --listen they need the cluster's key, if it has one
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub(crate) metrics_listen: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) logs: NodeLogs,
     /// End when standard input does: for a parent process that may die
@@ -180,6 +183,9 @@ pub(crate) struct Worker {
     /// What this node shares its fate with, such as a rack
     #[arg(long, value_name = "ZONE", value_parser = node_name)]
     pub(crate) zone: Option<String>,
+    /// Serve /metrics, /healthz and /readyz here, too: at --listen they need the cluster's key, if it has one
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub(crate) metrics_listen: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) logs: NodeLogs,
     /// End when standard input does: for a parent process that may die

@@ -19,7 +19,8 @@ use crate::node::{self, Node, StartError};
 
 /// Serves as a master until it is asked to stop.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
-    let Master { data, name, join, listen, advertise, zone, logs, end_with_stdin } = arguments;
+    let Master { data, name, join, listen, advertise, zone, metrics_listen, logs, end_with_stdin } =
+        arguments;
     check_listen(listen, advertise.as_deref(), context)?;
     join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
@@ -30,6 +31,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         zone,
         key,
         join,
+        metrics_listen,
         logs: logs.config(),
         ..node::Config::new(data, listen)
     };
@@ -97,6 +99,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
             master: false,
             join: arguments.join.clone(),
             slots: Some(slots),
+            metrics_listen: arguments.metrics_listen,
             logs: arguments.logs.config(),
             ..node::Config::new(data, arguments.listen)
         });

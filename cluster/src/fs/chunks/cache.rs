@@ -11,6 +11,17 @@ use lru::LruCache;
 pub(crate) struct ByteCache<K: Hash + Eq> {
     probation: Segment<K>,
     protected: Segment<K>,
+    hits: u64,
+    misses: u64,
+}
+
+/// What a cache has been good for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CacheFigures {
+    pub(crate) hits: u64,
+    /// Chunks that had to be read.
+    pub(crate) misses: u64,
+    pub(crate) held_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -26,15 +37,19 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
         Self {
             probation: Segment::new(probation),
             protected: Segment::new(limit_bytes - probation),
+            hits: 0,
+            misses: 0,
         }
     }
 
     /// Returns a cached chunk and remembers that it was asked for.
     pub(crate) fn get(&mut self, key: &K) -> Option<Bytes> {
         if let Some(bytes) = self.protected.entries.get(key) {
+            self.hits += 1;
             return Some(bytes.clone());
         }
         let bytes = self.probation.remove(key)?;
+        self.hits += 1;
         for (demoted, bytes) in self.protected.insert(*key, bytes.clone()) {
             self.probation.insert(demoted, bytes);
         }
@@ -43,6 +58,7 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
 
     /// Takes a chunk that was read from disk.
     pub(crate) fn insert(&mut self, key: K, bytes: Bytes) {
+        self.misses += 1;
         if !self.protected.entries.contains(&key) {
             self.probation.insert(key, bytes);
         }
@@ -54,7 +70,10 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
         self.protected.remove(key);
     }
 
-    #[cfg(test)]
+    pub(crate) fn figures(&self) -> CacheFigures {
+        CacheFigures { hits: self.hits, misses: self.misses, held_bytes: self.held_bytes() as u64 }
+    }
+
     pub(crate) fn held_bytes(&self) -> usize {
         self.probation.held_bytes + self.protected.held_bytes
     }

@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::cache::ByteCache;
+use super::cache::{ByteCache, CacheFigures};
 use crate::fs::disk::{create_directory, sync_directory};
 use crate::fs::error::{FsError, Result};
 use crate::ring::inventory::{Held, Inventory};
@@ -166,6 +166,10 @@ impl ChunkStore {
         {
             tracing::warn!(what, reason, "a chunk is damaged, and will be brought again");
         }
+    }
+
+    pub(crate) fn cache_figures(&self) -> CacheFigures {
+        self.locked_cache().figures()
     }
 
     /// Keeps a chunk of another node in memory. Does not block.

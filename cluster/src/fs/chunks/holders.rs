@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
+use super::cache::CacheFigures;
 use super::chunk::{ChunkId, ChunkStore};
 use super::router::Router;
 use crate::deadline::Connection;
@@ -169,6 +170,16 @@ impl Chunks {
         let space = space.await?;
         let held = self.inner.store.held();
         Ok((held.len(), held.bytes(), space))
+    }
+
+    /// Lists the chunks that are here, with their lengths.
+    pub(crate) fn list(&self) -> Vec<(ChunkId, u32)> {
+        let held = self.inner.store.held();
+        held.iter().map(|(hash, held)| (ChunkId::of_hash(*hash), held.length)).collect()
+    }
+
+    pub(crate) fn cache_figures(&self) -> CacheFigures {
+        self.inner.store.cache_figures()
     }
 
     /// Tells whether this node has a chunk, as far as it knows without looking.

@@ -38,6 +38,11 @@ impl Default for Inventory {
 }
 
 impl Inventory {
+    /// Lists all chunks.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&ChunkHash, &Held)> {
+        self.chunks.iter()
+    }
+
     /// Takes in a chunk that is on the disk. One that is there already gets this length, and the later touch.
     pub(crate) fn insert(&mut self, hash: ChunkHash, mut held: Held) {
         if let Some(before) = self.remove(&hash) {

@@ -5,7 +5,7 @@ mod import;
 mod show;
 mod time;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use object_store::ObjectStore;
@@ -111,7 +111,7 @@ async fn at_rest(
     let log = AtRest::open(&data.join(logs::DIRECTORY)).map_err(failed)?;
     let (caller, nodes) = (Caller::default(), arguments.node.clone());
     let store = files.as_ref().map(|files| Arc::clone(&files.store));
-    let sources = Sources { caller, files: store, request, nodes };
+    let sources = Sources { caller, files: store, request, nodes, from: BTreeMap::new() };
     let begun = sources.at_rest(uuid, log).await.map_err(CliError::new)?;
     screen.merge(&mut Merge::new(begun)).await
 }
@@ -128,7 +128,8 @@ async fn running(
     let files = route(&addresses(&members, true), context).await.ok().map(RemoteStore::new);
     let files = files.map(|files| Arc::new(files) as Arc<dyn ObjectStore>);
     let caller = Caller::of_command(context.key.clone());
-    let sources = Sources { caller, files, request, nodes: arguments.node.clone() };
+    let sources =
+        Sources { caller, files, request, nodes: arguments.node.clone(), from: BTreeMap::new() };
     let Begun { sources: begun, troubles, gone, lost } = sources.begin(&members).await;
     if begun.is_empty() && troubles.is_empty() && lost.is_empty() && !arguments.node.is_empty() {
         let names: Vec<_> = members.iter().map(|member| &*member.name).collect();

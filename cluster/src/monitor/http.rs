@@ -1,0 +1,78 @@
+//! `/metrics`, `/healthz` and `/readyz`.
+
+use std::fmt;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
+use tokio::net::TcpListener;
+use tonic::service::Routes;
+use tonic::transport::Server;
+
+use super::Monitor;
+use super::samples::Sample;
+use crate::worker::incoming;
+
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Returns the three, beside which services of gRPC may stand.
+pub(crate) fn routes(monitor: Monitor) -> Routes {
+    axum::Router::new()
+        .route("/metrics", get(metrics))
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(ready))
+        .with_state(monitor)
+        .into()
+}
+
+/// Serves them and nothing else, to whoever asks.
+pub(crate) async fn serve(monitor: Monitor, listener: TcpListener) {
+    let server = Server::builder().accept_http1(true).add_routes(routes(monitor));
+    if let Err(error) = server.serve_with_incoming(incoming(listener)).await {
+        tracing::error!(%error, "metrics are not served any more");
+    }
+}
+
+/// A node is of use while it knows a master that leads.
+async fn ready(State(monitor): State<Monitor>) -> (StatusCode, &'static str) {
+    match monitor.node.members.leader() {
+        Some(_) => (StatusCode::OK, "ok\n"),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "no master leads\n"),
+    }
+}
+
+async fn metrics(State(monitor): State<Monitor>) -> Result<impl IntoResponse, StatusCode> {
+    let scrape = Scrape(monitor.samples().await);
+    let (mut registry, mut body) = (Registry::with_prefix("rainstorm"), String::new());
+    registry.register_collector(Box::new(scrape));
+    text::encode(&mut body, &registry).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
+    Ok(([(CONTENT_TYPE, OPEN_METRICS)], body))
+}
+
+#[derive(Debug)]
+struct Scrape(Vec<Sample>);
+
+impl Collector for Scrape {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for samples in self.0.chunk_by(|one, other| one.name == other.name) {
+            let (first, counter) = (&samples[0], samples[0].counter());
+            let kind = if counter.is_some() { MetricType::Counter } else { MetricType::Gauge };
+            let name = counter.unwrap_or(first.name);
+            let mut family = encoder.encode_descriptor(name, first.help, None, kind)?;
+            for Sample { labels, value, .. } in samples {
+                let mut sample = family.encode_family(labels)?;
+                match counter {
+                    Some(_) => sample.encode_counter::<NoLabelSet, _, f64>(value, None)?,
+                    None => sample.encode_gauge(value)?,
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! `rainstorm.logs`: what all nodes have logged so far, or a stream that goes on with it.
+//!
+//! The stream's position is the number of each node's next line, so that every line comes once, whether its node or
+//! SDFS has it by then.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::Operator::{self, Eq, Gt, GtEq, Lt, LtEq};
+use futures::stream::{self, BoxStream, StreamExt as _};
+use rainstorm_engine::batch::TARGET_BATCH_ROWS;
+use rainstorm_engine::storage::{SystemRows, SystemScan};
+use rainstorm_engine::{Error, Result};
+use rainstorm_proto::logs::SearchRequest;
+use uuid::Uuid;
+
+use super::rows::{Columns, Rows};
+use super::tables::missing;
+use crate::log_search::{Merge, Merged, Sources, level_to_wire};
+use crate::logs::{Found, Level};
+use crate::node::Context;
+
+/// Time between two looks for new lines.
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// Bytes of text after which a batch is full.
+const BATCH_BYTES: usize = 8 << 20;
+
+pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Result<SystemRows>> {
+    let Some(from) = parse_position(scan.follows.as_deref().unwrap_or_default()) else {
+        let (what, reason) = ("the position in the logs".to_owned(), "it is none".to_owned());
+        return stream::iter([Err(Error::Restore { what, reason })]).boxed();
+    };
+    let (caller, files) = (node.caller.clone(), Some(Arc::clone(&node.files)));
+    let mut sources =
+        Sources { caller, files, request: SearchRequest::default(), nodes: Vec::new(), from };
+    for (column, operator, value) in &scan.comparisons {
+        narrow(&mut sources, column, *operator, value);
+    }
+    let reader = Reader { node, sources, follows: scan.follows.is_some(), merge: None };
+    stream::try_unfold(reader, Reader::next).boxed()
+}
+
+/// Has nodes leave out lines that fail a comparison, where they can tell.
+fn narrow(sources: &mut Sources, column: &str, operator: Operator, value: &ScalarValue) {
+    let request = &mut sources.request;
+    match (column, operator, value, value.try_as_str().flatten()) {
+        ("node", Eq, _, Some(node)) => sources.nodes = vec![node.to_owned()],
+        ("job_id", Eq, _, Some(job)) => job.clone_into(&mut request.job_id),
+        ("level", Eq, _, Some(name)) => {
+            let level = Level::ALL.into_iter().find(|level| level.name() == name);
+            request.set_level(level_to_wire(level.unwrap_or(Level::Error)));
+        }
+        ("ts", _, ScalarValue::TimestampMillisecond(Some(ms), _), _) => {
+            let us = ms.saturating_mul(1000);
+            if matches!(operator, Eq | Gt | GtEq) {
+                request.since_us = Some(us);
+            }
+            if matches!(operator, Eq | Lt | LtEq) {
+                request.until_us = Some(us.saturating_add(1000));
+            }
+        }
+        _ => {}
+    }
+}
+
+struct Reader {
+    node: Context,
+    sources: Sources,
+    follows: bool,
+    /// What the look finds that is under way.
+    merge: Option<Merge>,
+}
+
+impl Reader {
+    async fn next(mut self) -> Result<Option<(SystemRows, Self)>> {
+        loop {
+            let lines = self.lines().await?;
+            if !lines.is_empty() {
+                let rows = rows(&lines).map_err(|error| Error::compute("read the logs", error))?;
+                let position = self.follows.then(|| print_position(&self.sources.from));
+                return Ok(Some((SystemRows { rows, position }, self)));
+            }
+            if !self.follows {
+                return Ok(None);
+            }
+            self.merge = None;
+            self.node.clock.sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// Returns the next lines of a look; none at its end. A stream gets what is missing with a later one.
+    async fn lines(&mut self) -> Result<Vec<Found>> {
+        let merge = match &mut self.merge {
+            Some(merge) => merge,
+            none => {
+                let begun = self.sources.begin(&self.node.members.list()).await;
+                if let Some((node, trouble)) = begun.troubles.first().filter(|_| !self.follows) {
+                    return Err(missing("logs", node, trouble));
+                }
+                none.insert(Merge::new(begun.sources))
+            }
+        };
+        let (mut lines, mut bytes) = (Vec::new(), 0);
+        while lines.len() < TARGET_BATCH_ROWS && bytes < BATCH_BYTES {
+            match merge.next().await {
+                Some(Merged::Line(line)) => {
+                    let next = self.sources.from.entry(merge.last_node()).or_default();
+                    *next = (line.number + 1).max(*next);
+                    bytes += line.record.text.line().len();
+                    lines.push(line);
+                }
+                Some(Merged::Trouble(node, trouble)) if !self.follows => {
+                    return Err(missing("logs", &node, &trouble));
+                }
+                Some(_) => {}
+                None => break,
+            }
+        }
+        Ok(lines)
+    }
+}
+
+fn print_position(from: &BTreeMap<Uuid, u64>) -> String {
+    from.iter().map(|(node, next)| format!("{node}:{next}")).collect::<Vec<_>>().join(" ")
+}
+
+fn parse_position(text: &str) -> Option<BTreeMap<Uuid, u64>> {
+    let of_node = |text: &str| {
+        let (node, next) = text.split_once(':')?;
+        Some((node.parse().ok()?, next.parse().ok()?))
+    };
+    text.split_whitespace().map(of_node).collect()
+}
+
+fn rows(lines: &[Found]) -> Rows {
+    Columns::of(lines)
+        .number("ts", &|line| Some(line.record.time_us.div_euclid(1000)))
+        .text("node", |line| &line.node)
+        .text("level", |line| line.record.level.name())
+        .text("target", |line| &line.record.target)
+        .optional_text("job_id", |line| line.record.text.field("job_id"))
+        .optional_text("operator", |line| line.record.text.field("operator"))
+        .number("subtask", &|line| line.record.text.field("subtask")?.parse().ok())
+        .number("attempt", &|line| line.record.text.field("attempt")?.parse().ok())
+        .text("message", |line| line.record.text.message())
+        .map("fields", |line| line.record.text.fields())?
+        .finish()
+}

@@ -1,0 +1,142 @@
+//! The rows of those tables of the system that tell of the session.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::logical_expr::LogicalPlan;
+use rainstorm_engine::function::Registry;
+use serde_json::{Map, Value, json};
+use sqlparser::ast::Query;
+use sqlparser::tokenizer::Span;
+
+use super::view_schema;
+use crate::bind::{bind_following, bind_query};
+use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
+use crate::resolve::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
+use crate::session::{QueryContext, Session};
+use crate::types::type_sql;
+use crate::visit::Rewrite as _;
+
+/// There is one catalog, and one schema for all that people define.
+const CATALOG: &str = "rainstorm";
+const SCHEMA: &str = "public";
+
+/// Binds a query that is to run. With `follows` logs are a stream.
+///
+/// # Errors
+/// As [`bind_query`].
+pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> Result<LogicalPlan> {
+    let plan = if follows { bind_following(context, query) } else { bind_query(context, query) };
+    let filled = plan?.rewrite_up(|node| {
+        let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
+        let table = CatalogTable::definition_of(&scan.source).and_then(|it| filled(context, it));
+        let Some(table) = table else { return Ok(Transformed::no(LogicalPlan::TableScan(scan))) };
+        scan.source = Arc::new(CatalogTable::new(Arc::new(table)));
+        Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
+    })?;
+    Ok(filled.data)
+}
+
+/// Returns a table with its rows, if it is one of these.
+fn filled(context: QueryContext<'_>, table: &TableDefinition) -> Option<TableDefinition> {
+    table.options.get("rows").filter(|rows| rows.is_empty())?;
+    let line = |row: &Value| {
+        let names = table.columns.iter().map(|column| column.name.clone());
+        let values = row.as_array().into_iter().flatten().cloned();
+        Value::from(names.zip(values).collect::<Map<_, _>>()).to_string()
+    };
+    let lines: Vec<_> = rows(context, &table.name)?.iter().map(line).collect();
+    Some(TableDefinition {
+        options: [("rows".to_owned(), lines.join("\n"))].into(),
+        ..table.clone()
+    })
+}
+
+/// Returns the rows of a table, each an array.
+fn rows(context: QueryContext<'_>, table: &str) -> Option<Vec<Value>> {
+    let session = context.session;
+    let relations = relations(session);
+    Some(match table {
+        "rainstorm.settings" => session.settings.list().map(|setting| json!(setting)).collect(),
+        "rainstorm.functions" => {
+            functions(session, context.functions).into_iter().map(|it| json!(it)).collect()
+        }
+        "information_schema.schemata" => {
+            [SCHEMA, "rainstorm", "information_schema"].map(|it| json!([CATALOG, it])).into()
+        }
+        "information_schema.tables" => {
+            let row =
+                |(schema, name, relation)| json!([CATALOG, schema, name, kind(schema, relation)]);
+            relations.map(row).collect()
+        }
+        "information_schema.views" => {
+            let row = |(schema, name, _)| {
+                Some(json!([CATALOG, schema, name, session.view(name)?.query_sql]))
+            };
+            relations.filter(|(schema, ..)| *schema == SCHEMA).filter_map(row).collect()
+        }
+        "information_schema.columns" => relations.flat_map(|it| columns(context, it)).collect(),
+        _ => return None,
+    })
+}
+
+/// A table or view with its schema and its name in that.
+type Named<'a> = (&'a str, &'a str, &'a Relation);
+
+fn relations(session: &Session) -> impl Iterator<Item = Named<'_>> {
+    let own = session.relation_names().into_iter().filter_map(|name| session.relation(name));
+    let system = system_tables().ordered_relations().filter_map(|(_, relation)| {
+        relation.name().split_once('.').map(|(schema, name)| (schema, name, relation))
+    });
+    own.map(|relation| (SCHEMA, relation.name(), relation)).chain(system)
+}
+
+fn kind(schema: &str, relation: &Relation) -> &'static str {
+    match relation {
+        _ if schema != SCHEMA => "SYSTEM VIEW",
+        Relation::Table(table) if table.temporary => "LOCAL TEMPORARY",
+        Relation::Table(_) => "BASE TABLE",
+        Relation::View(_) => "VIEW",
+    }
+}
+
+/// Returns a row for each column. A view that cannot be read any more has none.
+fn columns(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Vec<Value> {
+    let row = |place: usize, column: &str, nullable: bool, data_type: &str| {
+        let nullable = if nullable { "YES" } else { "NO" };
+        json!([CATALOG, schema, name, column, place + 1, nullable, data_type])
+    };
+    match relation {
+        Relation::Table(table) => {
+            let columns = table.columns.iter().enumerate();
+            columns.map(|(place, it)| row(place, &it.name, it.nullable, &it.declared)).collect()
+        }
+        Relation::View(view) => {
+            let Ok(view) = view_schema(context, view, Span::empty()) else { return Vec::new() };
+            let fields = view.fields().iter().enumerate();
+            fields
+                .map(|(place, it)| {
+                    row(place, it.name(), it.is_nullable(), &type_sql(it.data_type()))
+                })
+                .collect()
+        }
+    }
+}
+
+/// Returns the kind of each function by its name.
+pub(crate) fn functions(session: &Session, registry: &Registry) -> BTreeMap<String, &'static str> {
+    let rewritten = REWRITTEN_FUNCTIONS.iter().map(|(name, _)| (*name, *name));
+    let kind = |name: &str| match name.to_lowercase() {
+        name if registry.aggregate(&name).is_some() => "aggregate",
+        name if registry.window(&name).is_some() => "window",
+        _ => "scalar",
+    };
+    let mut all = BTreeMap::new();
+    all.extend(registry.names().into_iter().map(|name| (name.to_uppercase(), kind(name))));
+    let others = rewritten.chain(RENAMED_FUNCTIONS.iter().copied());
+    all.extend(others.map(|(name, own)| (name.to_uppercase(), kind(own))));
+    all.extend(session.functions().map(|function| (function.name.clone(), "user-defined")));
+    all
+}
