@@ -10,6 +10,7 @@ mod logs;
 mod master;
 mod masters;
 mod members;
+mod monitor;
 mod nexmark;
 mod prompt;
 mod ring;

@@ -1,0 +1,12 @@
+-- The slowest checkpoints of the last hour. The logs have all of them, rainstorm.checkpoints the last ten of each job.
+--
+--   rainstorm run sql-examples/monitoring/slow_checkpoints.sql --master ADDR
+
+SELECT ts, job_id,
+       CAST(fields['epoch'] AS BIGINT) AS checkpoint,
+       CAST(fields['elapsed_ms'] AS BIGINT) AS elapsed_ms,
+       CAST(fields['bytes'] AS BIGINT) AS state_bytes
+FROM rainstorm.logs
+WHERE message = 'checkpoint committed' AND ts > NOW() - INTERVAL '1' HOUR
+ORDER BY elapsed_ms DESC
+LIMIT 10;
