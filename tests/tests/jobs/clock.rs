@@ -10,6 +10,7 @@ use rainstorm_engine::time::{Clock, Instant, SystemClock, TimestampMs};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
+use tonic::transport::Endpoint;
 
 use crate::testbed::{Testbed, numbers, script, with};
 
@@ -42,8 +43,9 @@ impl Clock for ClockThatIsSet {
 
 /// Returns all nodes as one of them sees them, without what changes all the time.
 async fn members(address: &str) -> Vec<MemberStatus> {
-    let client = MembershipClient::connect(format!("http://{address}")).await;
-    let listed = client.expect("a node").list(ListRequest {}).await.expect("a list");
+    let node = Endpoint::from_shared(format!("http://{address}")).expect("an address");
+    let mut client = MembershipClient::new(node.connect_lazy());
+    let listed = client.list(ListRequest {}).await.expect("a list");
     let timeless = |member| MemberStatus { rtt_ms: None, since_ms: 0, ..member };
     listed.into_inner().members.into_iter().map(timeless).collect()
 }
