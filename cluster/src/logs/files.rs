@@ -131,10 +131,15 @@ impl Files {
         self.open.retain(|inode, file| {
             let nameless = || file.nameless.unwrap_or_else(Instant::now);
             file.nameless = (!named.contains(inode)).then(nameless);
-            // What cannot be read now is tried again.
-            let _ = file.read(now_us, queue);
             file.nameless.is_none_or(|since| since.elapsed() < NAMELESS_TIME)
         });
+        // The end of a file that was rotated comes before the beginning of the next.
+        let mut files: Vec<_> = self.open.values_mut().collect();
+        files.sort_by_key(|file| file.opened);
+        for file in files {
+            // What cannot be read now is tried again.
+            let _ = file.read(now_us, queue);
+        }
     }
 
     /// Opens a file unless it is open.
@@ -161,8 +166,15 @@ impl Files {
             },
         };
         let path = path.to_owned();
-        let followed =
-            Followed { path, file, position, format, line: LineBuffer::default(), nameless: None };
+        let followed = Followed {
+            path,
+            file,
+            position,
+            format,
+            line: LineBuffer::default(),
+            opened: Instant::now(),
+            nameless: None,
+        };
         self.open.insert(inode, followed);
         Ok(inode)
     }
@@ -194,6 +206,7 @@ fn beginning(file: &File, position: u64) -> io::Result<u32> {
 struct Followed {
     path: PathBuf,
     file: File,
+    opened: Instant,
     position: u64,
     format: LineFormat,
     line: LineBuffer,
