@@ -1,6 +1,10 @@
 //! Batches of rows, and of changes to rows.
 
-use arrow::array::{Array, ArrayRef, BooleanArray, Int8Array, RecordBatch, UInt32Array};
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, BooleanArray, Int8Array, RecordBatch, UInt32Array, UInt64Array,
+};
 use arrow::compute::{filter_record_batch, take, take_record_batch};
 use arrow::datatypes::SchemaRef;
 
@@ -21,13 +25,16 @@ pub(crate) const TARGET_BATCH_BYTES: usize = 8 << 20;
 pub struct Batch {
     rows: RecordBatch,
     weights: Option<Int8Array>,
+    /// Key columns and each row's hash of them, from the exchange that has computed it. Whatever makes other
+    /// rows of these drops them.
+    hashes: Option<Arc<(Vec<usize>, UInt64Array)>>,
 }
 
 impl Batch {
     /// Makes a batch of insertions.
     #[must_use]
     pub fn insert(rows: RecordBatch) -> Self {
-        Self { rows, weights: None }
+        Self { rows, weights: None, hashes: None }
     }
 
     /// Makes a batch of changes.
@@ -42,7 +49,7 @@ impl Batch {
                 rows.num_rows()
             )));
         }
-        Ok(Self { rows, weights: Some(weights) })
+        Ok(Self { rows, weights: Some(weights), hashes: None })
     }
 
     /// Puts other rows under the same weights.
@@ -54,6 +61,16 @@ impl Batch {
             None => Ok(Self::insert(rows)),
             Some(weights) => Self::changes(rows, weights.clone()),
         }
+    }
+
+    /// Carries the hashes of some columns along.
+    pub(crate) fn with_hashes(self, keys: &[usize], hashes: UInt64Array) -> Self {
+        Self { hashes: Some(Arc::new((keys.to_vec(), hashes))), ..self }
+    }
+
+    /// Returns each row's hash of these columns, if it is carried along.
+    pub(crate) fn hashes_of(&self, keys: &[usize]) -> Option<&UInt64Array> {
+        self.hashes.as_deref().filter(|(own, _)| own == keys).map(|(_, hashes)| hashes)
     }
 
     /// Returns the rows.
@@ -110,6 +127,7 @@ impl Batch {
         Self {
             rows: self.rows.slice(offset, length),
             weights: self.weights.as_ref().map(|weights| weights.slice(offset, length)),
+            hashes: None,
         }
     }
 
@@ -127,7 +145,7 @@ impl Batch {
                 Some(Int8Array::from(kept.to_data()))
             }
         };
-        Ok(Self { rows, weights })
+        Ok(Self { rows, weights, hashes: None })
     }
 
     /// Gathers the rows at `indices`, in their order.
@@ -144,6 +162,6 @@ impl Batch {
                 Some(Int8Array::from(taken.to_data()))
             }
         };
-        Ok(Self { rows, weights })
+        Ok(Self { rows, weights, hashes: None })
     }
 }

@@ -121,9 +121,11 @@ impl GroupAggregate {
     }
 
     /// Finds the groups of rows with these keys: their ids are in `ids` then.
-    fn find(&mut self, rows: usize, keys: &[ArrayRef]) -> Result<()> {
-        hash_columns(keys, &mut self.hashes)?;
-        self.table.intern(rows, keys, &self.hashes, &mut self.ids)?;
+    fn find(&mut self, rows: usize, keys: &[ArrayRef], hashes: Option<&[u64]>) -> Result<()> {
+        if hashes.is_none() {
+            hash_columns(keys, &mut self.hashes)?;
+        }
+        self.table.intern(rows, keys, hashes.unwrap_or(&self.hashes), &mut self.ids)?;
         self.grow();
         Ok(())
     }
@@ -253,7 +255,7 @@ impl GroupAggregate {
         let (Some(counts), Some(emitted)) = (counts, emitted) else {
             return Err(misfit("numbers of rows are expected"));
         };
-        self.find(rows.num_rows(), keys)?;
+        self.find(rows.num_rows(), keys, None)?;
         for (row, id) in self.ids.iter().enumerate() {
             self.groups.rows[*id as usize] = counts.value(row);
             self.groups.emitted[*id as usize] = emitted.value(row);
@@ -297,7 +299,8 @@ impl Operator for GroupAggregate {
         }
         let weights = self.weights(&batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
-        self.find(batch.num_rows(), &keys)?;
+        let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
+        self.find(batch.num_rows(), &keys, hashes)?;
         self.groups.use_at(&self.ids, now);
         if self.emit == Emit::First {
             return self.emit_new(out);

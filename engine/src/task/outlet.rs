@@ -6,7 +6,7 @@ use super::output::{Control, EdgeWriter, FlushWhen};
 use super::{ClientSink, Meter, Task};
 use crate::batch::Batch;
 use crate::connector::{self, Committable, SinkWriter};
-use crate::graph::{SinkSpec, SinkTarget, Stage};
+use crate::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
 use crate::memory::Holding;
 use crate::time::{Instant, Watermark};
 use crate::{Epoch, Error, Result};
@@ -66,7 +66,10 @@ impl Outlet {
             let (outputs, graph) = (std::mem::take(&mut task.outputs), &task.graph);
             let edges = outputs.into_iter().map(|channels| {
                 let edge = &graph.edges[channels.edge];
-                EdgeWriter::new(edge, channels, graph.settings.key_groups)
+                // Other operators leave rows out before they hash them.
+                let first = graph.stage(edge.to).chain.first().map(|operator| &operator.spec);
+                let wants_hashes = matches!(first, Some(OperatorSpec::GroupAggregate(_)));
+                EdgeWriter::new(edge, channels, graph.settings.key_groups, wants_hashes)
             });
             return Ok(Self::Edges(edges.collect()));
         };

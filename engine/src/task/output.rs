@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::BatchCoalescer;
-use arrow::datatypes::{DataType, Field, Int8Type, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use super::{Message, OutputChannels, Sender};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
@@ -46,13 +46,23 @@ struct Receiver {
 }
 
 impl EdgeWriter {
-    pub(crate) fn new(edge: &Edge, channels: OutputChannels, key_group_count: u16) -> Self {
+    /// With `wants_hashes` rows that are scattered carry their hashes along, as far as they stay in this process.
+    pub(crate) fn new(
+        edge: &Edge,
+        channels: OutputChannels,
+        key_group_count: u16,
+        wants_hashes: bool,
+    ) -> Self {
+        let hashed = match &edge.partitioning {
+            Partitioning::Hash(keys) if wants_hashes && channels.senders.len() > 1 => &keys[..],
+            _ => &[],
+        };
         let receivers = channels
             .senders
             .into_iter()
             .map(|sender| Receiver {
                 sender,
-                gather: Gather::new(&edge.schema, edge.changelog),
+                gather: Gather::new(&edge.schema, edge.changelog, hashed),
                 waiting_since: None,
                 marked: None,
                 latest: None,
@@ -166,11 +176,16 @@ impl EdgeWriter {
             self.indices[subtask].push(row as u32);
         }
         for (receiver, indices) in self.receivers.iter_mut().zip(&self.indices) {
-            if indices.len() == batch.num_rows() {
-                receiver.push(batch.clone(), now)?;
-            } else if !indices.is_empty() {
-                receiver.push(batch.take(&UInt32Array::from(indices.clone()))?, now)?;
+            let mut part = match indices.len() {
+                0 => continue,
+                all if all == batch.num_rows() => batch.clone(),
+                _ => batch.take(&UInt32Array::from(indices.clone()))?,
+            };
+            if !receiver.gather.hashed.is_empty() {
+                let hashes: Vec<_> = indices.iter().map(|row| self.hashes[*row as usize]).collect();
+                part = part.with_hashes(&receiver.gather.hashed, hashes.into());
             }
+            receiver.push(part, now)?;
         }
         Ok(())
     }
@@ -259,22 +274,34 @@ impl Receiver {
 struct Gather {
     coalescer: BatchCoalescer,
     weighted: bool,
+    /// The columns whose hashes go with the rows, if any.
+    hashed: Vec<usize>,
     rows_waiting: usize,
     bytes_waiting: usize,
     schema: SchemaRef,
 }
 
 impl Gather {
-    fn new(schema: &SchemaRef, changelog: ChangelogMode) -> Self {
+    fn new(schema: &SchemaRef, changelog: ChangelogMode, hashed: &[usize]) -> Self {
         let weighted = changelog == ChangelogMode::Retract;
         let mut fields = schema.fields().to_vec();
         if weighted {
             fields.push(Arc::new(Field::new("__weight", DataType::Int8, false)));
         }
+        if !hashed.is_empty() {
+            fields.push(Arc::new(Field::new("__hash", DataType::UInt64, false)));
+        }
         let coalescer = BatchCoalescer::new(Arc::new(Schema::new(fields)), TARGET_BATCH_ROWS)
             .with_biggest_coalesce_batch_size(Some(LARGE_BATCH_ROWS));
         let schema = Arc::clone(schema);
-        Self { coalescer, weighted, rows_waiting: 0, bytes_waiting: 0, schema }
+        Self {
+            coalescer,
+            weighted,
+            hashed: hashed.to_vec(),
+            rows_waiting: 0,
+            bytes_waiting: 0,
+            schema,
+        }
     }
 
     fn waiting_rows(&self) -> usize {
@@ -283,6 +310,7 @@ impl Gather {
 
     fn push(&mut self, batch: Batch) -> Result<()> {
         let num_rows = batch.num_rows();
+        let hashes = batch.hashes_of(&self.hashed).cloned();
         let (rows, weights) = batch.into_parts();
         let mut columns = rows.columns().to_vec();
         if self.weighted {
@@ -291,6 +319,7 @@ impl Gather {
         } else if weights.is_some() {
             return Err(Error::Internal("weights on an append-only edge".to_owned()));
         }
+        columns.extend(hashes.map(|hashes| Arc::new(hashes) as ArrayRef));
         let rows = with_columns(&self.coalescer.schema(), columns, num_rows)?;
         self.rows_waiting += num_rows;
         self.bytes_waiting += row_bytes(&rows);
@@ -308,18 +337,18 @@ impl Gather {
         // An estimate, as if all rows were alike.
         self.bytes_waiting = (self.bytes_waiting / self.rows_waiting.max(1)) * left;
         self.rows_waiting = left;
-        if !self.weighted {
-            return Ok(Some(Batch::insert(rows)));
-        }
         let mut columns = rows.columns().to_vec();
-        let weights = columns.pop();
+        let hashes = columns.pop_if(|_| !self.hashed.is_empty());
+        let weights = columns.pop_if(|_| self.weighted);
         let rows = with_columns(&self.schema, columns, num_rows)?;
-        let weights = weights
-            .and_then(|weights| weights.as_primitive_opt::<Int8Type>().cloned())
-            .ok_or_else(|| {
-            Error::Internal("a gathered batch has lost its weights".to_owned())
-        })?;
-        Batch::changes(rows, weights).map(Some)
+        let batch = match weights {
+            Some(weights) => Batch::changes(rows, weights.as_primitive().clone())?,
+            None => Batch::insert(rows),
+        };
+        Ok(Some(match hashes {
+            Some(hashes) => batch.with_hashes(&self.hashed, hashes.as_primitive().clone()),
+            None => batch,
+        }))
     }
 }
 
@@ -355,7 +384,7 @@ mod tests {
             changelog: ChangelogMode::AppendOnly,
         };
         let (senders, ends) = (0..receivers).map(|_| channel(1 << 24)).unzip();
-        (EdgeWriter::new(&edge, OutputChannels { edge: 0, senders }, 256), ends)
+        (EdgeWriter::new(&edge, OutputChannels { edge: 0, senders }, 256, true), ends)
     }
 
     fn rows(values: impl IntoIterator<Item = i64>) -> Batch {
@@ -374,6 +403,21 @@ mod tests {
             });
         }
         found
+    }
+
+    #[tokio::test]
+    async fn gathered_rows_carry_their_own_hashes() {
+        let (mut writer, ends) = writer(Partitioning::Hash(vec![0]), 2);
+        writer.write(&rows(0..10), NOW).await.expect("open");
+        writer.write(&rows(50..70), NOW).await.expect("open");
+        writer.flush(FlushWhen::Drained).await.expect("open");
+        for mut end in ends {
+            let Some(Message::Data(batch)) = end.recv().await else { panic!("no rows") };
+            let mut expected = Vec::new();
+            hash_columns(batch.rows().columns(), &mut expected).expect("numbers");
+            assert_eq!(batch.hashes_of(&[0]), Some(&expected.into()));
+            assert_eq!((batch.hashes_of(&[1]), batch.slice(0, 1).hashes_of(&[0])), (None, None));
+        }
     }
 
     #[tokio::test]
