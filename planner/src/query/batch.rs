@@ -12,7 +12,6 @@ use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjuncti
 use datafusion::logical_expr::{
     EmptyRelation, Expr, Filter, LogicalPlan, LogicalPlanBuilder, TableScan, lit,
 };
-use datafusion::optimizer::{Optimizer, OptimizerContext};
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::batch_query::QueryTable;
 use rainstorm_engine::graph::{BatchQuery, SourceSpec};
@@ -23,8 +22,7 @@ use crate::analysis::{enforces, source_options};
 use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
 use crate::lower::{free_name, part_name, physical};
-use crate::options::options;
-use crate::rewrite::{batch_rules, guarded};
+use crate::rewrite::{self, batch_rules, guarded};
 use crate::settings::Settings;
 use crate::stream::{TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
@@ -182,10 +180,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// those that it can.
 fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     refuse_streaming(plan)?;
-    let context = OptimizerContext::new_with_config_options(Arc::new(options()))
-        .without_query_execution_start_time();
-    let optimizer = Optimizer::with_rules(batch_rules(plan)?);
-    let optimized = match optimizer.optimize(plan.clone(), &context, |_, _| {}) {
+    let optimized = match rewrite::run(batch_rules(plan)?, plan.clone()) {
         Err(error) if matches!(error.find_root(), DataFusionError::SchemaError(..)) => {
             return Err(correlated());
         }

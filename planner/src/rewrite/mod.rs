@@ -12,13 +12,13 @@ mod empty;
 mod fallible;
 mod filters;
 mod guards;
+mod keys;
 mod simplify;
 mod top_n;
 mod watermarks;
 
 use std::sync::Arc;
 
-use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
@@ -85,13 +85,12 @@ fn last_rules() -> Rules {
 /// # Errors
 /// What DataFusion's rules complain about and what [`stream::check`] does.
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
-    let options = options();
-    let plan = top_n::of_plan(run(rules(&plan)?, plan, &options)?, results)?;
+    let plan = top_n::of_plan(run(rules(&plan)?, plan)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Only now subqueries are joins, which may wait for watermarks.
     let plan = watermarks::drop_unused(&plan, awaited)?;
     let plan = watermarks::filter_at_source(plan)?;
-    let plan = run(vec![Arc::new(PushDownFilters::default())], plan, &options)?;
+    let plan = run(vec![Arc::new(PushDownFilters::default())], plan)?;
     let plan = walk(
         plan,
         &[&constants::of_node],
@@ -99,12 +98,16 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
             Ok(casts::of_expr(expr, schema))
         }],
     )?;
-    top_n::without_numbers(run(last_rules(), plan, &options)?)
+    top_n::without_numbers(run(last_rules(), plan)?)
 }
 
-fn run(rules: Rules, plan: LogicalPlan, options: &ConfigOptions) -> Result<LogicalPlan> {
+/// Applies rules of DataFusion's optimiser.
+///
+/// # Errors
+/// What they complain about.
+pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
     // Without a start time nothing folds the current time into a constant.
-    let context = OptimizerContext::new_with_config_options(Arc::new(options.clone()))
+    let context = OptimizerContext::new_with_config_options(Arc::new(options()))
         .without_query_execution_start_time();
-    Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {})
+    keys::hidden_from(plan, |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {}))
 }
