@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::cast;
-use arrow::datatypes::{Field, FieldRef, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
 use datafusion::logical_expr::{Accumulator, GroupsAccumulator};
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::{Literal, lit};
@@ -92,6 +92,14 @@ impl Aggregate {
             Some(filter) => Some(evaluate(filter)?.as_boolean().clone()),
         };
         Ok(Arguments { values, filter })
+    }
+
+    /// Returns the types of its [arguments](Self::arguments).
+    pub(super) fn argument_types(&self, input: &SchemaRef) -> Result<Vec<DataType>> {
+        self.args
+            .iter()
+            .map(|arg| arg.data_type(input).map_err(|error| self.failed(error)))
+            .collect()
     }
 
     /// Tells whether its state is the number of rows: COUNT(*).

@@ -440,4 +440,6 @@ mod final_rows_tests;
 #[cfg(test)]
 mod new_keys_tests;
 #[cfg(test)]
+mod retraction_tests;
+#[cfg(test)]
 mod tests;

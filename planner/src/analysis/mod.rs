@@ -54,11 +54,6 @@ pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
     by_place || one == other
 }
 
-/// Tells whether an aggregate can take rows back.
-pub(crate) fn takes_rows_back(aggregate: &str) -> bool {
-    ["count", "sum", "avg", "min", "max"].contains(&aggregate_name(aggregate))
-}
-
 /// Returns a table's options for reading it; where its rows are generated, with the lengths that
 /// types have.
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {

@@ -16,11 +16,10 @@ use rainstorm_engine::graph::{
 };
 use rainstorm_engine::wording::with_sql_types;
 
-use super::Lowering;
 use super::expr::{columns_of, renumber};
 use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use super::relation::{Layout, Place, Relation, field_of, window_fields};
-use crate::analysis::takes_rows_back;
+use super::{Lowering, Share};
 use crate::rewrite::filtered;
 use crate::stream::{Derived, GroupWindow, Properties, WindowPart, emission, unaliased};
 
@@ -86,13 +85,20 @@ impl Lowering<'_> {
             return self.unsupported("a window aggregate over an updating input", "");
         }
         for expr in &aggregate.aggr_expr {
-            let name = aggregate_name(call_of(expr)?.func.name());
-            if !takes_rows_back(name) {
-                return self.unsupported(
-                    format!("{} over an updating input", name.to_uppercase()),
-                    "COUNT, SUM, AVG, MIN and MAX take rows back",
-                );
-            }
+            let call = call_of(expr)?;
+            let name = aggregate_name(call.func.name());
+            let help = match name {
+                "count" | "sum" | "avg" | "min" | "max" => continue,
+                "first_value" | "last_value" if call.params.order_by.is_empty() => {
+                    "updated rows have no order: write ORDER BY behind the argument"
+                }
+                "nth_value" => "take an element of ARRAY_AGG(… ORDER BY …)",
+                // Batch computes once what may be computed anew at each flush here.
+                _ if self.share == Share::Best => "",
+                _ => continue,
+            };
+            return self
+                .unsupported(format!("{} over an updating input", name.to_uppercase()), help);
         }
         Ok(())
     }

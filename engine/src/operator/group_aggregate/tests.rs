@@ -356,7 +356,6 @@ fn a_sum_of_floats_goes_on_after_a_restore_as_if_nothing_had_happened() {
             test.lines();
             let mut restored = test.restored(&state, 0, 1);
             for case in [&mut test, &mut restored] {
-                // What rounding has left of the large number is less than it says of the small one.
                 case.rows("- a 0.1\n- b 1e16");
                 case.flush();
             }
@@ -430,25 +429,6 @@ fn groups_unused_for_longer_than_the_ttl_are_forgotten() {
     assert!(test.snapshot().is_empty());
     assert_eq!(test.operator().next_timer(), None);
     test.expect("");
-}
-
-#[test]
-fn functions_that_cannot_take_rows_back_are_refused_by_name() {
-    let node = |function| OperatorNode {
-        id: OperatorId(1),
-        spec: OperatorSpec::GroupAggregate(GroupAggregateSpec {
-            keys: vec![0],
-            aggregates: vec![call("l:int", function, &[("v", 1)])],
-            input: RETRACT,
-            emit: Emit::Changes,
-        }),
-        inputs: vec![schema(INPUT)],
-        output: schema("k:text l:int"),
-    };
-    let refused =
-        build(&node(array_agg_udaf()), &context(0, 1)).err().map(|error| error.to_string());
-    assert!(refused.is_some_and(|message| message.contains("array_agg")));
-    assert!(build(&node(max_udaf()), &context(0, 1)).is_ok());
 }
 
 fn all_kinds() -> (Vec<AggregateCall>, &'static str, &'static str) {

@@ -6,9 +6,12 @@
 mod count;
 mod distinct;
 mod edge;
+mod exact;
 mod extreme;
+mod moments;
 mod ordered;
 mod other;
+mod recomputed;
 mod sum;
 mod values;
 mod window_distinct;
@@ -31,8 +34,10 @@ use count::Count;
 use distinct::Distinct;
 use edge::Edge;
 use extreme::Extreme;
+use moments::{Moments, Statistic};
 use ordered::Ordered;
 use other::Other;
+use recomputed::Recomputed;
 use values::{Natives, RowValues, Values};
 pub(super) use window_distinct::WindowDistinct;
 
@@ -70,7 +75,7 @@ pub(super) trait Column: Send {
 /// Makes the column of an aggregate.
 ///
 /// # Errors
-/// `Invalid` where rows may be taken back and the function cannot do that.
+/// `Invalid` where rows may be taken back and its arguments cannot be compared.
 pub(super) fn column(
     call: &AggregateCall,
     aggregate: &Arc<Aggregate>,
@@ -87,6 +92,9 @@ pub(super) fn column(
     let name = aggregate_name(call.function.name());
     let summed = match (name, kinds.as_slice()) {
         ("count", _) => Some(Box::new(Count::default()) as Box<dyn Column>),
+        (_, [DataType::Float64]) if !append_only => {
+            Statistic::named(name).map(|statistic| Box::new(Moments::new(statistic)) as _)
+        }
         ("sum", [kind]) => sum::sum(call, kind),
         ("avg", [kind]) => sum::average(kind, call.output.data_type()),
         _ => None,
@@ -99,17 +107,13 @@ pub(super) fn column(
             let shape = if append_only { Shape::Extreme(better) } else { Shape::Ordered(better) };
             make(&kinds, shape)
         }
+        ("bool_and", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Less)),
+        ("bool_or", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Greater)),
         ("first_value" | "last_value", None) if append_only && call.order_by.is_empty() => {
             make(&kinds, Shape::Edge { last: name == "last_value", nulls: !call.ignore_nulls })
         }
         _ if append_only => Ok(Box::new(Other::new(Arc::clone(aggregate)))),
-        _ => {
-            let distinct = if call.distinct { " with DISTINCT" } else { "" };
-            let message = format!(
-                "the aggregate function {name}{distinct} cannot take rows back, which its input does"
-            );
-            Err(Error::Invalid(message))
-        }
+        _ => Ok(Box::new(Recomputed::new(call, input)?)),
     }
 }
 

@@ -69,6 +69,14 @@ impl<V: Values> Ordered<V> {
         })
     }
 
+    /// Returns the values of a group in order, each as often as it is there and at most `copies` times.
+    pub(super) fn all(&self, id: u32, copies: i64) -> Result<ArrayRef> {
+        let held = self.groups[id as usize].iter();
+        self.values.array(
+            held.flat_map(|(value, count)| (0..copies.min(*count)).map(move |_| Some(value))),
+        )
+    }
+
     fn best(&self, id: u32) -> Option<&V::Owned> {
         let mut entries = self.groups[id as usize].iter();
         let held = |entry: &(&V::Owned, &i64)| *entry.1 > 0;

@@ -175,7 +175,7 @@ impl Column for Other {
 }
 
 /// Puts values into a column; `example` gives the type where there are none.
-fn column(
+pub(super) fn column(
     values: Vec<ScalarValue>,
     example: impl FnOnce() -> Result<ScalarValue>,
 ) -> Result<ArrayRef> {

@@ -1,5 +1,5 @@
 //! SUM and AVG. Sums of integers and decimals are held wider than results are: what rows take back
-//! brings back into range was never out of it.
+//! brings back into range was never out of it. Floats that are taken back are [elsewhere](super::moments).
 
 use std::sync::Arc;
 
@@ -22,7 +22,6 @@ use crate::{Error, Result};
 
 /// Digits that DataFusion wants a decimal sum to have beyond those of what is averaged.
 const AVERAGE_HEADROOM_DIGITS: u8 = 13;
-const FLOAT_TOLERANCE: f64 = 1e-12;
 
 /// Turns sums, null where there is no value, and the numbers of values into results.
 type Finish<T> = Box<dyn Fn(PrimitiveArray<T>, &[i64]) -> Result<ArrayRef> + Send>;
@@ -31,10 +30,6 @@ type Finish<T> = Box<dyn Fn(PrimitiveArray<T>, &[i64]) -> Result<ArrayRef> + Sen
 struct Sum<T, W: ArrowPrimitiveType> {
     sums: Pages<W::Native>,
     counts: Pages<i64>,
-    /// The greatest value or sum of each group, where sums are rounded.
-    magnitudes: Pages<W::Native>,
-    /// What rounding may leave of a sum of nothing, as a part of the greatest value.
-    tolerance: Option<W::Native>,
     /// The type of sums.
     kind: DataType,
     finish: Finish<W>,
@@ -54,11 +49,11 @@ pub(super) fn sum(call: &AggregateCall, kind: &DataType) -> Option<Box<dyn Colum
         let finish: Finish<W> = Box::new(move |sums, _| {
             result.column(&sums).map_err(|error| Error::compute(failed.clone(), error))
         });
-        Box::new(Sum::<T, W>::new(held_in, None, finish))
+        Box::new(Sum::<T, W>::new(held_in, finish))
     }
     if *kind == DataType::Float64 {
         let finish: Finish<Float64Type> = Box::new(|sums, _| Ok(Arc::new(sums)));
-        let sum = Sum::<Float64Type, Float64Type>::new(kind, Some(FLOAT_TOLERANCE), finish);
+        let sum = Sum::<Float64Type, Float64Type>::new(kind, finish);
         return Some(Box::new(sum));
     }
     let held_in = total_type(kind)?;
@@ -79,8 +74,7 @@ pub(super) fn average(kind: &DataType, output: &DataType) -> Option<Box<dyn Colu
                     sums.iter().zip(counts).map(|(sum, count)| Some(sum? / *count as f64));
                 Ok(Arc::new(averages.collect::<Float64Array>()))
             });
-            let tolerance = Some(FLOAT_TOLERANCE);
-            Some(Box::new(Sum::<Float64Type, Float64Type>::new(kind, tolerance, finish)))
+            Some(Box::new(Sum::<Float64Type, Float64Type>::new(kind, finish)))
         }
         (DataType::Decimal128(digits, scale), DataType::Decimal128(precision, to_scale))
             if digits + AVERAGE_HEADROOM_DIGITS <= DECIMAL128_MAX_PRECISION
@@ -92,7 +86,7 @@ pub(super) fn average(kind: &DataType, output: &DataType) -> Option<Box<dyn Colu
                 decimal_averages(&sums, counts, factor, precision, to_scale)
                     .map_err(|error| Error::compute("compute an average", error))
             });
-            Some(Box::new(Sum::<Decimal128Type, Decimal128Type>::new(kind, None, finish)))
+            Some(Box::new(Sum::<Decimal128Type, Decimal128Type>::new(kind, finish)))
         }
         _ => None,
     }
@@ -117,26 +111,11 @@ fn decimal_averages(
 }
 
 impl<T, W: ArrowPrimitiveType> Sum<T, W> {
-    fn new(kind: &DataType, tolerance: Option<W::Native>, finish: Finish<W>) -> Self {
+    fn new(kind: &DataType, finish: Finish<W>) -> Self {
         let kind = kind.clone();
-        let (sums, counts, magnitudes) = <_>::default();
+        let (sums, counts) = <_>::default();
         let values = std::marker::PhantomData;
-        Self { sums, counts, magnitudes, tolerance, kind, finish, values }
-    }
-
-    /// Takes away what rounding has left of the sum of a group without values. What is larger is
-    /// the sum of values that were taken back before they have come.
-    fn settle(&mut self, id: usize, value: W::Native) {
-        let Some(tolerance) = self.tolerance else { return };
-        let sum = self.sums[id];
-        let greatest = [value, sum].map(absolute).into_iter().fold(self.magnitudes[id], greater);
-        self.magnitudes[id] = greatest;
-        let is_finite = sum.sub_wrapping(sum).is_zero();
-        let is_rest = absolute(sum).is_le(greatest.mul_wrapping(tolerance)) || !is_finite;
-        if self.counts[id] == 0 && is_rest {
-            self.sums[id] = W::Native::ZERO;
-            self.magnitudes[id] = W::Native::ZERO;
-        }
+        Self { sums, counts, kind, finish, values }
     }
 
     fn sums(&self, ids: &[u32]) -> PrimitiveArray<W> {
@@ -156,9 +135,6 @@ where
     fn grow(&mut self, groups: usize) {
         self.sums.grow(groups, || W::Native::ZERO);
         self.counts.grow(groups, || 0);
-        if self.tolerance.is_some() {
-            self.magnitudes.grow(groups, || W::Native::ZERO);
-        }
     }
 
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
@@ -170,9 +146,6 @@ where
             let (sum, value) = (&mut self.sums[id], values[row].into());
             *sum = if weight > 0 { sum.add_wrapping(value) } else { sum.sub_wrapping(value) };
             self.counts[id] += weight;
-            if weights.is_some() {
-                self.settle(id, value);
-            }
         });
         Ok(())
     }
@@ -190,46 +163,26 @@ where
         for id in ids {
             self.sums[*id as usize] = W::Native::ZERO;
             self.counts[*id as usize] = 0;
-            if self.tolerance.is_some() {
-                self.magnitudes[*id as usize] = W::Native::ZERO;
-            }
         }
     }
 
     fn state_columns(&self) -> usize {
-        2 + usize::from(self.tolerance.is_some())
+        2
     }
 
     fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
         let sums =
             PrimitiveArray::<W>::from_iter_values(ids.iter().map(|id| self.sums[*id as usize]));
         let sums = sums.with_data_type(self.kind.clone());
-        let mut state: Vec<ArrayRef> = vec![Arc::new(sums), Arc::new(pick(&self.counts, ids))];
-        if self.tolerance.is_some() {
-            let magnitudes = ids.iter().map(|id| self.magnitudes[*id as usize]);
-            let magnitudes = PrimitiveArray::<W>::from_iter_values(magnitudes);
-            state.push(Arc::new(magnitudes.with_data_type(self.kind.clone())));
-        }
-        Ok(state)
+        Ok(vec![Arc::new(sums), Arc::new(pick(&self.counts, ids))])
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
-        let (sums, counts) = match (state, self.tolerance.is_some()) {
-            ([sums, counts], false) => (sums, counts),
-            ([sums, counts, magnitudes], true) => {
-                let magnitudes = magnitudes.as_primitive_opt::<W>();
-                let magnitudes = magnitudes.ok_or_else(|| misfit("a sum", sums))?;
-                for (id, magnitude) in ids.iter().zip(magnitudes.values()) {
-                    self.magnitudes[*id as usize] = *magnitude;
-                }
-                (sums, counts)
-            }
-            _ => {
-                let (found, expected) = (state.len(), self.state_columns());
-                return Err(Error::Internal(format!(
-                    "a sum has {expected} columns of state, not {found}"
-                )));
-            }
+        let [sums, counts] = state else {
+            return Err(Error::Internal(format!(
+                "a sum has 2 columns of state, not {}",
+                state.len()
+            )));
         };
         let sums = sums.as_primitive_opt::<W>().ok_or_else(|| misfit("a sum", sums))?;
         let values = sums.values().iter().zip(integers(counts)?.values());
@@ -241,16 +194,8 @@ where
     }
 
     fn memory_bytes(&self) -> usize {
-        self.sums.memory_bytes() + self.magnitudes.memory_bytes() + self.counts.memory_bytes()
+        self.sums.memory_bytes() + self.counts.memory_bytes()
     }
-}
-
-fn absolute<N: ArrowNativeTypeOp>(value: N) -> N {
-    if value.is_lt(N::ZERO) { value.neg_wrapping() } else { value }
-}
-
-fn greater<N: ArrowNativeTypeOp>(left: N, right: N) -> N {
-    if left.is_lt(right) { right } else { left }
 }
 
 #[cfg(test)]
@@ -268,7 +213,7 @@ mod tests {
         for columns in 0..=state.len() {
             let mut sum = average(&double, &double).expect("an average of doubles");
             sum.grow(1);
-            assert_eq!(sum.restore(&[0], &state[..columns]).is_ok(), columns == 3, "{columns}");
+            assert_eq!(sum.restore(&[0], &state[..columns]).is_ok(), columns == 2, "{columns}");
         }
     }
 }

@@ -171,7 +171,8 @@ impl RowValues {
     }
 }
 
-fn fields(kinds: impl Iterator<Item = DataType>) -> Fields {
+/// Names several arguments as the fields of one.
+pub(super) fn fields(kinds: impl Iterator<Item = DataType>) -> Fields {
     kinds.enumerate().map(|(index, kind)| Field::new(format!("c{index}"), kind, true)).collect()
 }
 
