@@ -6,11 +6,13 @@
 
 mod join;
 mod name;
+mod operator;
 mod order;
 mod over;
 mod restart;
 mod session;
 mod top_n;
+mod unnest;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,12 +26,14 @@ use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 
 pub(crate) use self::join::LOOKUP_TABLE;
 pub use self::join::{ChangelogJoinSpec, LookupJoinSpec};
+pub use self::operator::OperatorSpec;
 pub(crate) use self::order::goes_by_order;
 pub use self::order::{LimitSpec, SortKey, SortSpec};
 pub use self::over::{OverAggregateSpec, OverCall};
 pub use self::restart::RestartStrategy;
 pub use self::session::SessionAssignSpec;
 pub use self::top_n::{Ranking, TopNSpec};
+pub use self::unnest::UnnestSpec;
 pub use self::window::{Window, WindowSpec};
 use crate::{OperatorId, StageId};
 
@@ -156,65 +160,6 @@ pub struct OperatorNode {
     pub inputs: Vec<SchemaRef>,
     /// The columns that it produces.
     pub output: SchemaRef,
-}
-
-/// What an operator does. Expressions and column indices refer to its input's columns.
-#[derive(Debug, Clone, PartialEq)]
-pub enum OperatorSpec {
-    /// Computes one output column per expression.
-    Project(Vec<Arc<dyn PhysicalExpr>>),
-    /// Keeps the rows for which the expression is true.
-    Filter(Arc<dyn PhysicalExpr>),
-    /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
-    WindowAssign(WindowSpec),
-    /// Appends the window's columns to the rows of sessions once these are over.
-    SessionAssign(SessionAssignSpec),
-    /// Aggregates per window and key, and emits a window when the watermark passes its end.
-    WindowAggregate(WindowAggregateSpec),
-    /// Aggregates per key without end, and emits changes.
-    GroupAggregate(GroupAggregateSpec),
-    /// Joins rows of the same window.
-    WindowJoin(WindowJoinSpec),
-    /// Joins append-only streams whose event times lie within an interval.
-    IntervalJoin(IntervalJoinSpec),
-    /// Joins streams whose rows are kept for ever, and emits changes.
-    ChangelogJoin(ChangelogJoinSpec),
-    /// Joins a stream (port 0) with a bounded table (port 1), which is read to its end first.
-    LookupJoin(LookupJoinSpec),
-    /// Computes functions OVER the rows of each key, and emits changes.
-    OverAggregate(OverAggregateSpec),
-    /// Passes on the first rows of each key, and emits changes.
-    TopN(TopNSpec),
-    /// Passes on the first rows of an append-only stream, in one subtask.
-    Limit(LimitSpec),
-    /// Emits the rows of an append-only stream in order once it has ended, in one subtask.
-    Sort(SortSpec),
-}
-
-impl OperatorSpec {
-    /// Tells whether the watermark of the output follows from the clock, and not from the input's.
-    #[must_use]
-    pub fn follows_clock(&self) -> bool {
-        match self {
-            Self::WindowAssign(window)
-            | Self::WindowAggregate(WindowAggregateSpec { window, .. }) => match window {
-                WindowSpec::ProcessingTime { .. } => true,
-                WindowSpec::EventTime { .. } | WindowSpec::Attached { .. } => false,
-            },
-            Self::Project(_)
-            | Self::Filter(_)
-            | Self::SessionAssign(_)
-            | Self::GroupAggregate(_)
-            | Self::WindowJoin(_)
-            | Self::IntervalJoin(_)
-            | Self::ChangelogJoin(_)
-            | Self::LookupJoin(_)
-            | Self::OverAggregate(_)
-            | Self::TopN(_)
-            | Self::Limit(_)
-            | Self::Sort(_) => false,
-        }
-    }
 }
 
 /// One aggregate of a grouped operator.

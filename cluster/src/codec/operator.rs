@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::execution::TaskContext;
-use rainstorm_engine::graph::{LimitSpec, OperatorNode, OperatorSpec, SortSpec};
+use rainstorm_engine::graph::{LimitSpec, OperatorNode, OperatorSpec, SortSpec, UnnestSpec};
 use rainstorm_engine::{OperatorId, Result};
 use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::operator::Spec;
 
 use super::expression::{self, Decoder};
-use super::{aggregate, join, missing, order, over, schema, window};
+use super::{aggregate, indices, join, missing, order, over, schema, to_wire, window};
 
 pub(super) fn encode_all(operators: &[OperatorNode]) -> Result<Vec<proto::Operator>> {
     operators.iter().map(encode).collect()
@@ -32,6 +32,9 @@ fn encode_spec(spec: &OperatorSpec) -> Result<Spec> {
             Spec::Project(proto::Expressions { expressions })
         }
         OperatorSpec::Filter(condition) => Spec::Filter(expression::encode(condition)?),
+        OperatorSpec::Unnest(UnnestSpec { arrays, keeps_nulls }) => {
+            Spec::Unnest(proto::Unnest { arrays: to_wire(arrays), keeps_nulls: *keeps_nulls })
+        }
         OperatorSpec::WindowAssign(spec) => Spec::WindowAssign(window::encode(spec)),
         OperatorSpec::SessionAssign(spec) => Spec::SessionAssign(window::encode_session(spec)),
         OperatorSpec::WindowAggregate(spec) => {
@@ -79,6 +82,9 @@ fn decode_spec(spec: &Spec, decoder: Decoder<'_>) -> Result<OperatorSpec> {
     Ok(match spec {
         Spec::Project(project) => OperatorSpec::Project(decoder.all(&project.expressions)?),
         Spec::Filter(condition) => OperatorSpec::Filter(decoder.expression(condition)?),
+        Spec::Unnest(proto::Unnest { arrays, keeps_nulls }) => {
+            OperatorSpec::Unnest(UnnestSpec { arrays: indices(arrays), keeps_nulls: *keeps_nulls })
+        }
         Spec::WindowAssign(spec) => OperatorSpec::WindowAssign(window::decode(spec)?),
         Spec::SessionAssign(spec) => OperatorSpec::SessionAssign(window::decode_session(spec)),
         Spec::WindowAggregate(spec) => {

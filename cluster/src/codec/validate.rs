@@ -146,6 +146,7 @@ fn check_operator(operator: &OperatorNode) -> Result<()> {
         OperatorSpec::TopN(spec) => {
             check_ordered(operator, &spec.keys, &spec.order_by, usize::from(spec.numbered))
         }
+        OperatorSpec::Unnest(spec) => check_columns(&spec.arrays, left, "an array"),
         OperatorSpec::WindowAssign(window) => check_window(window, left),
         OperatorSpec::SessionAssign(spec) => {
             check_columns(&spec.keys, left, "a session's key")?;

@@ -183,7 +183,10 @@ pub(crate) fn sources(graph: &JobGraph) -> impl Iterator<Item = &SourceSpec> {
 /// Names an operator that keeps state; `None` for one that keeps none.
 fn state_name(node: &OperatorNode) -> Option<&'static str> {
     match &node.spec {
-        OperatorSpec::Project(_) | OperatorSpec::Filter(_) | OperatorSpec::WindowAssign(_) => None,
+        OperatorSpec::Project(_)
+        | OperatorSpec::Filter(_)
+        | OperatorSpec::Unnest(_)
+        | OperatorSpec::WindowAssign(_) => None,
         OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => None,
         OperatorSpec::SessionAssign(_) => Some("SessionAssign"),
         OperatorSpec::WindowAggregate(_) => Some("WindowAggregate"),

@@ -17,6 +17,7 @@ impl OperatorSpec {
         match self {
             Self::Project(_) => "Project",
             Self::Filter(_) => "Filter",
+            Self::Unnest(_) => "Unnest",
             Self::WindowAssign(_) => "WindowAssign",
             Self::SessionAssign(_) => "SessionAssign",
             Self::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => {

@@ -68,6 +68,7 @@ fn shows_order(spec: &OperatorSpec) -> Option<bool> {
     match spec {
         OperatorSpec::Project(_)
         | OperatorSpec::Filter(_)
+        | OperatorSpec::Unnest(_)
         | OperatorSpec::WindowAssign(_)
         | OperatorSpec::LookupJoin(_) => None,
         OperatorSpec::Limit(_) => Some(true),

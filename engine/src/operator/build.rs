@@ -13,6 +13,7 @@ use super::session_assign::SessionAssign;
 use super::sort::Sort;
 use super::top_n::TopN;
 use super::transform::TransformOperator;
+use super::unnest::Unnest;
 use super::window_aggregate::WindowAggregate;
 use super::window_assign::WindowAssign;
 use super::window_join::WindowJoin;
@@ -31,6 +32,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
             Box::new(TransformOperator(Project::new(exprs, &node.output)?))
         }
         OperatorSpec::Filter(predicate) => Box::new(TransformOperator(Filter::new(predicate))),
+        OperatorSpec::Unnest(spec) => Box::new(TransformOperator(Unnest::new(spec, &node.output))),
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::SessionAssign(spec) => Box::new(SessionAssign::new(spec, node, context)?),
         OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => {

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray};
 use datafusion::physical_expr::PhysicalExpr;
 
-use super::Transform;
+use super::{Output, Transform};
 use crate::batch::Batch;
-use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// Keeps the rows for which an expression is true, with their weights. A batch of which all rows
@@ -28,7 +27,7 @@ impl Transform for Filter {
         "Filter"
     }
 
-    fn transform(&mut self, batch: Batch, _now: TimestampMs) -> Result<Batch> {
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let mask = self
             .predicate
             .evaluate(batch.rows())
@@ -41,9 +40,9 @@ impl Transform for Filter {
             return Err(Error::Internal(format!("the filter {} is a {kind}", self.predicate)));
         };
         match mask.true_count() {
-            count if count == batch.num_rows() => Ok(batch),
-            0 => Ok(batch.slice(0, 0)),
-            _ => batch.filter(mask),
+            count if count == batch.num_rows() => out.push(batch),
+            0 => Ok(()),
+            _ => out.push(batch.filter(mask)?),
         }
     }
 }
@@ -83,7 +82,9 @@ mod tests {
     fn a_batch_that_is_kept_whole_is_not_copied() {
         let rows = batch(&schema("a:int"), "+ 2\n+ 3");
         let column = Arc::clone(rows.column(0));
-        let kept = Filter::new(&above_one()).transform(rows, 0).unwrap();
+        let mut out = Output::default();
+        Filter::new(&above_one()).transform(rows, &mut out).unwrap();
+        let kept = out.drain().next().unwrap();
         assert!(Arc::ptr_eq(kept.column(0), &column));
     }
 }

@@ -28,6 +28,7 @@ mod split;
 pub(crate) mod testing;
 mod top_n;
 mod transform;
+mod unnest;
 mod window;
 mod window_aggregate;
 mod window_assign;
@@ -133,11 +134,11 @@ pub trait Transform: Send {
     /// Returns the operator's name.
     fn name(&self) -> &'static str;
 
-    /// Turns a batch into another; an empty one is not passed on.
+    /// Emits what becomes of a batch.
     ///
     /// # Errors
     /// `Compute` where an expression fails on these rows.
-    fn transform(&mut self, batch: Batch, now: TimestampMs) -> Result<Batch>;
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
 }
 
 /// Bytes that are emitted between two entries in the books.

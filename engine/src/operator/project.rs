@@ -6,9 +6,8 @@ use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExpr;
 
-use super::Transform;
+use super::{Output, Transform};
 use crate::batch::Batch;
-use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// Computes the columns of its output from those of its input. A plain column costs nothing.
@@ -36,7 +35,7 @@ impl Transform for Project {
         "Project"
     }
 
-    fn transform(&mut self, batch: Batch, _now: TimestampMs) -> Result<Batch> {
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let rows = batch.rows();
         let mut columns = Vec::with_capacity(self.exprs.len());
         for expr in &self.exprs {
@@ -50,7 +49,7 @@ impl Transform for Project {
         let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
             .map_err(|error| Error::compute("put projected columns together", error))?;
-        batch.with_rows(rows)
+        out.push(batch.with_rows(rows)?)
     }
 }
 
@@ -83,7 +82,9 @@ mod tests {
     fn no_columns_are_still_as_many_rows() {
         let mut project = Project::new(&[], &schema("")).unwrap();
         let rows = super::super::testing::batch(&schema("a:int"), "+ 1\n+ 2");
-        let projected = project.transform(rows, 0).unwrap();
+        let mut out = Output::default();
+        project.transform(rows, &mut out).unwrap();
+        let projected = out.drain().next().unwrap();
         assert_eq!(projected.num_rows(), 2);
         assert_eq!(projected.rows().num_columns(), 0);
     }

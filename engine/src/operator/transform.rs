@@ -22,10 +22,10 @@ impl<T: Transform> Operator for TransformOperator<T> {
         &mut self,
         _port: usize,
         batch: Batch,
-        now: TimestampMs,
+        _now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        out.push(self.0.transform(batch, now)?)
+        self.0.transform(batch, out)
     }
 
     fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {

@@ -213,6 +213,7 @@ fn operator_text(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
     match spec {
         OperatorSpec::Project(exprs) => format!("Project: {}", list(exprs.iter().map(sql))),
         OperatorSpec::Filter(predicate) => format!("Filter: {}", sql(predicate)),
+        OperatorSpec::Unnest(spec) => format!("Unnest: {}", names(&spec.arrays, input)),
         OperatorSpec::WindowAssign(window) => {
             format!("WindowAssign: {}", window_text(window, input))
         }
@@ -424,7 +425,10 @@ fn unguarded<'a>(
 
 fn state_text(spec: &OperatorSpec) -> Option<&'static str> {
     match spec {
-        OperatorSpec::Project(_) | OperatorSpec::Filter(_) | OperatorSpec::WindowAssign(_) => None,
+        OperatorSpec::Project(_)
+        | OperatorSpec::Filter(_)
+        | OperatorSpec::Unnest(_)
+        | OperatorSpec::WindowAssign(_) => None,
         OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => None,
         OperatorSpec::WindowAggregate(_) => Some("open windows"),
         OperatorSpec::GroupAggregate(_) => Some("every key"),

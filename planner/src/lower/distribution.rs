@@ -111,6 +111,10 @@ fn passed(operator: &OperatorNode, ports: &[Together]) -> Option<Together> {
             Some(first.moved(&exprs.iter().map(column).collect::<Vec<_>>()))
         }
         OperatorSpec::Filter(_) | OperatorSpec::WindowAssign(_) => Some(first),
+        OperatorSpec::Unnest(spec) => {
+            let stays = |column| (!spec.arrays.contains(&column)).then_some(column);
+            Some(first.moved(&(0..operator.output.fields().len()).map(stays).collect::<Vec<_>>()))
+        }
         OperatorSpec::Limit(_) | OperatorSpec::Sort(_) => (first == Together::All).then_some(first),
         // Its columns stay where they are.
         OperatorSpec::SessionAssign(spec) => first.has_equal(&spec.keys).then_some(first),

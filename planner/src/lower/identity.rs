@@ -83,7 +83,10 @@ fn keeps_state(node: &FlowNode) -> bool {
     !matches!(
         &node.kind,
         FlowKind::Operator(
-            OperatorSpec::Project(_) | OperatorSpec::Filter(_) | OperatorSpec::WindowAssign(_)
+            OperatorSpec::Project(_)
+                | OperatorSpec::Filter(_)
+                | OperatorSpec::Unnest(_)
+                | OperatorSpec::WindowAssign(_)
         )
     )
 }

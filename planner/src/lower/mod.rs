@@ -19,6 +19,7 @@ mod stages;
 mod subexpression;
 mod subquery;
 mod top_n;
+mod unnest;
 mod values;
 
 use std::collections::BTreeMap;
@@ -176,6 +177,7 @@ impl<'a> Lowering<'a> {
             (LogicalPlan::Aggregate(aggregate), [input]) => self.aggregate(aggregate, node, input),
             (LogicalPlan::Join(join), [left, right]) => self.join(join, node, [left, right]),
             (LogicalPlan::Window(window), [input]) => self.over(window, node, input),
+            (LogicalPlan::Unnest(unnest), [input]) => self.unnest(unnest, input),
             (LogicalPlan::Union(union), inputs) => self.union(union, inputs),
             (LogicalPlan::Values(values), _) => self.values(values),
             (LogicalPlan::EmptyRelation(empty), _) => self.empty(empty),
@@ -213,7 +215,6 @@ impl<'a> Lowering<'a> {
                 self.unsupported(format!("{name} OVER (…)"), "")
             }
             LogicalPlan::Distinct(Distinct::On(_)) => self.unsupported("DISTINCT ON", ""),
-            LogicalPlan::Unnest(_) => self.unsupported("UNNEST", ""),
             LogicalPlan::Subquery(_) => self.unsupported("a subquery as a value", ""),
             LogicalPlan::RecursiveQuery(_) => self.unsupported("WITH RECURSIVE", ""),
             _ => self.unsupported("a query of this kind", ""),

@@ -29,6 +29,9 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
     let parts = match spec {
         OperatorSpec::Project(exprs) => vec!["project".to_owned(), expressions(exprs)],
         OperatorSpec::Filter(predicate) => vec!["filter".to_owned(), expression(predicate)],
+        OperatorSpec::Unnest(spec) => {
+            vec!["unnest".to_owned(), spec.arrays.iter().map(left).collect()]
+        }
         OperatorSpec::WindowAssign(window) => vec!["assign".to_owned(), of_window(*window, &left)],
         OperatorSpec::SessionAssign(spec) => {
             let keys = spec.keys.iter().map(left).collect::<Vec<_>>().join(",");

@@ -2,7 +2,7 @@
 
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
-use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan, Union};
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan, Union, Unnest};
 use rainstorm_engine::graph::ChangelogMode;
 
 use super::property::{OutputWatermark, Properties, Results, State, TimeColumn, together};
@@ -40,11 +40,11 @@ pub(super) fn properties(
             _ => return plan_err!("a join has two inputs"),
         },
         LogicalPlan::Union(union) => united(union, inputs),
+        LogicalPlan::Unnest(unnest) => unnested(unnest, only(inputs)?),
         LogicalPlan::Window(_) => over(columns, only(inputs)?),
         LogicalPlan::Extension(extension) => nodes::properties(extension, inputs, results)?,
         // Nothing of these is done to streams, or nothing of time survives them.
         LogicalPlan::Distinct(Distinct::On(_))
-        | LogicalPlan::Unnest(_)
         | LogicalPlan::RecursiveQuery(_)
         | LogicalPlan::Statement(_)
         | LogicalPlan::Explain(_)
@@ -82,6 +82,12 @@ fn over(columns: usize, input: &Properties) -> Properties {
         state: State::EveryRow,
         ..Properties::plain(columns, input.bounded)
     }
+}
+
+/// A row comes once for each element, with its times.
+fn unnested(unnest: &Unnest, input: &Properties) -> Properties {
+    let times = unnest.dependency_indices.iter().map(|column| input.times[*column]).collect();
+    Properties { times, upsert_keys: Vec::new(), ..input.passed() }
 }
 
 fn held_to_end(input: &Properties) -> Properties {
