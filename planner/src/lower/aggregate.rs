@@ -38,9 +38,6 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        if aggregate.group_expr.iter().any(|expr| matches!(expr, Expr::GroupingSet(_))) {
-            return self.unsupported("GROUP BY with GROUPING SETS, ROLLUP or CUBE", "");
-        }
         let mut input = self.lower(below)?;
         let schema = aggregate.input.schema();
         let groups: Vec<&Expr> = aggregate.group_expr.iter().map(unaliased).collect();

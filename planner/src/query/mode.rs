@@ -1,8 +1,8 @@
 //! Whether a query streams or is answered in batch.
 
-use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result as DataFusionResult;
-use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use rainstorm_engine::connector::comes_once;
 use sqlparser::tokenizer::Span;
 
@@ -28,6 +28,8 @@ pub(super) struct Inputs {
     pub(super) endless: Option<String>,
     /// Whether all tables are plain files and nothing of streaming is used.
     pub(super) are_files: bool,
+    /// Whether it has parts that cost streams much more than batch.
+    suits_batch: bool,
 }
 
 impl Inputs {
@@ -36,8 +38,9 @@ impl Inputs {
     /// # Errors
     /// Options of tables that are wrong.
     pub(super) fn of(plan: &LogicalPlan) -> DataFusionResult<Self> {
-        let mut inputs = Self { endless: None, are_files: true };
+        let mut inputs = Self { endless: None, are_files: true, suits_batch: false };
         plan.apply_with_subqueries(|node| {
+            inputs.suits_batch |= suits_batch(node)?;
             match node {
                 LogicalPlan::TableScan(scan) => match CatalogTable::definition_of(&scan.source) {
                     Some(table) => {
@@ -57,6 +60,17 @@ impl Inputs {
         })?;
         Ok(inputs)
     }
+}
+
+/// Tells whether a node has totals or values of queries: in a stream each change of these touches all rows.
+fn suits_batch(node: &LogicalPlan) -> DataFusionResult<bool> {
+    let is_total = |part: &Expr| Ok(matches!(part, Expr::GroupingSet(_) | Expr::ScalarSubquery(_)));
+    let mut found = false;
+    node.apply_expressions(|expr| {
+        found |= expr.exists(is_total)?;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
 }
 
 /// Plans a query in the way that the mode asks for. Where that is left open, `prefers_batch` tells
@@ -88,15 +102,20 @@ pub(super) fn choose<S, B>(
             }
             planned => planned.map(Planned::Batch),
         },
-        (RuntimeMode::Automatic, None) => match stream(Share::Best) {
-            Err(refused) if is_unsupported(&refused) => match batch() {
+        (RuntimeMode::Automatic, None) => {
+            if !inputs.suits_batch {
+                match stream(Share::Best) {
+                    Err(refused) if is_unsupported(&refused) => {}
+                    planned => return planned.map(Planned::Stream),
+                }
+            }
+            match batch() {
                 Err(other) if is_unsupported(&other) => stream(Share::All)
                     .map(Planned::Stream)
                     .map_err(|refused| with_other_reason(refused, &other)),
                 planned => planned.map(Planned::Batch),
-            },
-            planned => planned.map(Planned::Stream),
-        },
+            }
+        }
     }
 }
 

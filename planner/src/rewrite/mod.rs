@@ -11,6 +11,7 @@ mod durations;
 mod empty;
 mod fallible;
 mod filters;
+mod grouping_sets;
 mod guards;
 mod keys;
 mod simplify;
@@ -85,6 +86,7 @@ fn last_rules() -> Rules {
 /// # Errors
 /// What DataFusion's rules complain about and what [`stream::check`] does.
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
+    let plan = walk(plan, &[&grouping_sets::of_node], &[])?;
     let plan = top_n::of_plan(run(rules(&plan)?, plan)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Only now subqueries are joins, which may wait for watermarks.

@@ -1,6 +1,6 @@
 //! GROUP BY and DISTINCT: per window where a window is among the keys, else without end.
 
-use datafusion::logical_expr::{Aggregate, Expr};
+use datafusion::logical_expr::{Aggregate, Expr, GroupingSet};
 use rainstorm_engine::graph::{ChangelogMode, Emit};
 
 use super::property::{
@@ -67,8 +67,15 @@ pub(super) fn properties(
     let columns = aggregate.schema.fields().len();
     let mut groups = grouping_columns(aggregate);
     let emit = emission(groups.len(), aggregate.aggr_expr.len(), input, results);
-    if aggregate.group_expr.iter().any(|expr| matches!(expr, Expr::GroupingSet(_))) {
-        groups = vec![None; columns - aggregate.aggr_expr.len()];
+    if let [Expr::GroupingSet(sets)] = aggregate.group_expr.as_slice() {
+        // Only keys of all sets are never made null.
+        let is_common = |key: &Expr| match sets {
+            GroupingSet::GroupingSets(sets) => sets.iter().all(|set| set.contains(key)),
+            GroupingSet::Rollup(_) | GroupingSet::Cube(_) => false,
+        };
+        let column = |key| column_of(key, aggregate.input.schema()).filter(|_| is_common(key));
+        groups = sets.distinct_expr().into_iter().map(column).collect();
+        groups.resize(columns - aggregate.aggr_expr.len(), None);
     }
     grouped(&groups, columns, input, emit)
 }

@@ -1,0 +1,134 @@
+//! GROUPING SETS, ROLLUP and CUBE as one plain aggregation.
+//!
+//! Each row is repeated for the ids of the sets, and grouped by the id and by keys that are null where
+//! the set lacks them. Keys of all sets stay as they are, so a window among them is one.
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{Column, ScalarValue, not_impl_err};
+use datafusion::error::Result;
+use datafusion::functions_aggregate::count::count;
+use datafusion::logical_expr::utils::{grouping_set_to_exprlist, powerset};
+use datafusion::logical_expr::{
+    Aggregate, Expr, GroupingSet, LogicalPlan, LogicalPlanBuilder, ident, lit, when,
+};
+use rainstorm_engine::graph::ChangelogMode;
+
+use crate::stream::{Results, derive};
+
+/// What the id of a row's set is called on the way.
+const SET: &str = "grouping set";
+/// Keys that have a bit in an id, beside those that tell equal sets apart.
+const KEYS_MAX: usize = 48;
+
+/// Rewrites an aggregation by several sets of keys.
+///
+/// # Errors
+/// Where there are too many.
+pub(super) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
+    let [Expr::GroupingSet(sets)] = aggregate.group_expr.as_slice() else {
+        return Ok(Transformed::no(plan));
+    };
+    let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
+    let sets = Sets { aggregate, ids: ids(sets, &keys)?, keys };
+    let mut all = LogicalPlanBuilder::from(sets.grouped()?);
+    if may_be_empty(&aggregate.input)? {
+        let has_no_keys = |id: &&u64| id.trailing_ones() as usize >= sets.keys.len();
+        for id in sets.ids.iter().filter(has_no_keys) {
+            all = all.union(sets.total_of_nothing(*id)?)?;
+        }
+    }
+    let columns = all.schema().columns().into_iter().zip(aggregate.schema.columns());
+    let columns =
+        columns.map(|(made, was)| Expr::Column(made).alias_qualified(was.relation, was.name));
+    all.project(columns)?.build().map(Transformed::yes)
+}
+
+/// Returns the id of each set as GROUPING reads it: a bit for each key that it lacks, the lowest for the
+/// last key, and above these how many equal sets stand before it.
+fn ids(sets: &GroupingSet, keys: &[&Expr]) -> Result<Vec<u64>> {
+    let sets: Vec<Vec<&Expr>> = match sets {
+        GroupingSet::Rollup(all) => {
+            (0..=all.len()).map(|end| all[..end].iter().collect()).collect()
+        }
+        GroupingSet::Cube(all) => powerset(all)?,
+        GroupingSet::GroupingSets(sets) => sets.iter().map(|set| set.iter().collect()).collect(),
+    };
+    if keys.len() > KEYS_MAX {
+        return not_impl_err!("GROUPING SETS of more than {KEYS_MAX} columns");
+    }
+    let mut ids = Vec::with_capacity(sets.len());
+    for set in sets {
+        let mut id = keys.iter().fold(0, |id, key| (id << 1) | u64::from(!set.contains(key)));
+        while ids.contains(&id) {
+            id += 1 << keys.len();
+        }
+        ids.push(id);
+    }
+    Ok(ids)
+}
+
+/// Tells whether it may come to be known that there are no rows.
+fn may_be_empty(input: &LogicalPlan) -> Result<bool> {
+    let known = derive(input, Results::Changes)?.properties;
+    Ok(known.bounded || known.changes == ChangelogMode::Retract)
+}
+
+struct Sets<'a> {
+    aggregate: &'a Aggregate,
+    keys: Vec<&'a Expr>,
+    ids: Vec<u64>,
+}
+
+impl Sets<'_> {
+    /// Gives an id the type of its column.
+    fn id(&self, id: u64) -> Result<ScalarValue> {
+        ScalarValue::from(id).cast_to(self.aggregate.schema.field(self.keys.len()).data_type())
+    }
+
+    /// Returns the groups of all sets: keys, id, aggregates.
+    fn grouped(&self) -> Result<LogicalPlan> {
+        let Aggregate { input, aggr_expr, .. } = self.aggregate;
+        let zero = self.id(0)?;
+        let mut groups = Vec::new();
+        for (index, key) in self.keys.iter().copied().enumerate() {
+            let bit = 1 << (self.keys.len() - 1 - index);
+            groups.push(if self.ids.iter().all(|id| id & bit == 0) {
+                key.clone()
+            } else {
+                let is_in_set = (ident(SET) & lit(self.id(bit)?)).eq(lit(zero.clone()));
+                when(is_in_set, key.clone()).end()?.alias(format!("{} or all", key.schema_name()))
+            });
+        }
+        let ids = self.ids.iter().map(|id| self.id(*id)).collect::<Result<Vec<_>>>()?;
+        let ids = lit(ScalarValue::List(ScalarValue::new_list_nullable(&ids, &zero.data_type())));
+        let grouped = LogicalPlanBuilder::from(input.as_ref().clone())
+            .project(input.schema().iter().map(Expr::from).chain([ids.alias(SET)]))?
+            .unnest_column(Column::new_unqualified(SET))?
+            .aggregate(groups.into_iter().chain([ident(SET)]), aggr_expr.clone())?;
+        let columns = grouped.schema().iter().map(Expr::from).collect();
+        numbered(grouped, columns)
+    }
+
+    /// Returns the row that a set without keys has while there are no rows to repeat.
+    fn total_of_nothing(&self, id: u64) -> Result<LogicalPlan> {
+        const ROWS: &str = "rows in all";
+        let Aggregate { input, aggr_expr, schema, .. } = self.aggregate;
+        let calls = aggr_expr.iter().cloned().chain([count(lit(true)).alias(ROWS)]);
+        let total = LogicalPlanBuilder::from(input.as_ref().clone())
+            .aggregate(Vec::<Expr>::new(), calls)?
+            .filter(ident(ROWS).eq(lit(0_i64)))?;
+        let keys = schema.fields()[..self.keys.len()].iter();
+        let nulls = keys.map(|key| ScalarValue::try_from(key.data_type()).map(lit));
+        let mut columns = nulls.collect::<Result<Vec<_>>>()?;
+        columns.push(lit(self.id(id)?));
+        columns.extend(total.schema().iter().take(aggr_expr.len()).map(Expr::from));
+        numbered(total, columns)
+    }
+}
+
+/// Names columns by their places, as a UNION needs them: it knows no tables.
+fn numbered(input: LogicalPlanBuilder, columns: Vec<Expr>) -> Result<LogicalPlan> {
+    let columns = columns.into_iter().zip(1..);
+    input.project(columns.map(|(column, place)| column.alias(format!("column {place}"))))?.build()
+}
