@@ -29,7 +29,6 @@ use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection};
@@ -67,17 +66,13 @@ pub(crate) fn prepare(
 ) -> Result<LogicalPlan> {
     let plan = repeated::of_plan(literals::of_plan(plan)?)?;
     let equality = Equality::new(functions)?;
-    let copies = |plan| match engine {
-        Engine::Batch => set_operations::count_copies(plan, functions),
-        Engine::Streams => Ok(Transformed::no(plan)),
-    };
     let plan = walk(
         plan,
         &[
             &|plan| lateral::of_node(plan, functions),
             &|plan| agree::of_node(plan, functions),
             &|plan| set_operations::common_types(plan, functions),
-            &copies,
+            &|plan| set_operations::count_copies(plan, functions),
             &|plan| subquery::of_node(plan, engine, functions),
             &|plan| frames::of_node(plan, &equality),
             &grouping::of_node,

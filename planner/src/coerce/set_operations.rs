@@ -155,7 +155,7 @@ fn with_types(side: LogicalPlan, types: &[DataType], functions: &Registry) -> Re
     Projection::try_new(columns, Arc::new(side)).map(LogicalPlan::Projection)
 }
 
-/// Makes INTERSECT ALL and EXCEPT ALL count the copies of a row, of rows that end: the first copy
+/// Makes INTERSECT ALL and EXCEPT ALL count the copies of a row: the first copy
 /// on one side goes with the first on the other.
 ///
 /// # Errors

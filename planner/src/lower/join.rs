@@ -36,7 +36,6 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         [left, right]: [&Derived<'_>; 2],
     ) -> Result<Relation> {
-        self.check_copies(join, left)?;
         let method = JoinMethod::of(join, &left.properties, &right.properties)?;
         if matches!(method, JoinMethod::Lookup) {
             if join.null_equality == NullEquality::NullEqualsNull {
@@ -57,19 +56,6 @@ impl Lowering<'_> {
                 self.changelog_join(join, node, [left, right], inputs)
             }
         }
-    }
-
-    /// Refuses set operations that count copies: DataFusion makes joins of them which do not.
-    fn check_copies(&self, join: &Join, left: &Derived<'_>) -> Result<()> {
-        let what = match join.join_type {
-            _ if join.null_equality == NullEquality::NullEqualsNothing => return Ok(()),
-            // Of rows that are there once, those are left that are, or are not, on the other side.
-            _ if !left.properties.upsert_keys.is_empty() => return Ok(()),
-            JoinType::LeftSemi => "INTERSECT ALL over streams",
-            JoinType::LeftAnti => "EXCEPT ALL over streams",
-            _ => return Ok(()),
-        };
-        self.unsupported(what, "")
     }
 
     /// Lowers the table of a lookup join, past the node that marks it.
