@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::visit::Rewrite;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ExprSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
 
 /// Rewrites a node whose inputs are rewritten, before its expressions are.
 pub(crate) type NodeRule<'a> = &'a dyn Fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>;
@@ -92,6 +92,61 @@ pub(crate) fn each_expression(
         let rewritten = rule(expr, &schema)?;
         Ok(rewritten.update_data(|expr| name.restore(expr)))
     })
+}
+
+/// Returns what stands for a part of an expression, and the input with the columns that this needs; `None`
+/// where the part stays.
+pub(crate) type JoinRule<'a> =
+    &'a dyn Fn(&Expr, &Arc<LogicalPlan>) -> Result<Option<(Expr, LogicalPlan)>>;
+
+/// Replaces subqueries in what a node selects, filters by or aggregates with columns that are joined to its input.
+/// The node's own columns stay as they are.
+///
+/// # Errors
+/// Those of the rule.
+pub(crate) fn with_parts_joined(
+    plan: LogicalPlan,
+    rule: JoinRule<'_>,
+) -> Result<Transformed<LogicalPlan>> {
+    let mut input = Arc::clone(match &plan {
+        LogicalPlan::Projection(node) => &node.input,
+        LogicalPlan::Filter(node) => &node.input,
+        LogicalPlan::Aggregate(node) => &node.input,
+        _ => return Ok(Transformed::no(plan)),
+    });
+    let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
+    let rewritten = plan.map_expressions(|expr| {
+        if !expr.exists(|part| Ok(is_subquery(part)))? {
+            return Ok(Transformed::no(expr));
+        }
+        let name = preserver.save(&expr);
+        let replaced = expr.rewrite_up(|part| {
+            let Some((value, joined)) = rule(&part, &input)? else {
+                return Ok(Transformed::no(part));
+            };
+            input = Arc::new(joined);
+            Ok(Transformed::yes(value))
+        })?;
+        Ok(replaced.update_data(|expr| name.restore(expr)))
+    })?;
+    if !rewritten.transformed {
+        return Ok(rewritten);
+    }
+    let joined = rewritten.data.map_children(|_| Ok(Transformed::yes(input.as_ref().clone())))?;
+    joined.map_data(|plan| match plan {
+        LogicalPlan::Filter(_) => {
+            Ok(LogicalPlan::Projection(Projection::new_from_schema(plan.into(), schema)))
+        }
+        plan => plan.recompute_schema(),
+    })
+}
+
+/// Tells whether an expression is a query or a test of one.
+pub(crate) fn is_subquery(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_) | Expr::ScalarSubquery(_)
+    )
 }
 
 /// Applies rules to an expression and its parts, from the bottom up.

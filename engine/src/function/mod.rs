@@ -14,6 +14,7 @@ mod date_bin;
 mod date_pattern;
 mod date_trunc;
 mod digest;
+mod element;
 mod epoch;
 mod floats;
 mod interval;
@@ -84,6 +85,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(time_text::functions());
     functions.extend(text::functions());
     functions.extend(any::functions());
+    functions.extend(element::functions());
     functions.extend(regexp::functions());
     functions.extend(rows::functions());
     functions.extend(assign::functions());

@@ -103,14 +103,19 @@ impl ChangelogJoin {
         if !role.is_tracked() || (weight < 0 && arrived.weights.is_none()) {
             return Ok(());
         }
-        let comes = |row| arrived.weight(row) == weight && role.is_alone(has_partner(row));
-        let mask: BooleanArray = (0..arrived.rows.num_rows()).map(|row| Some(comes(row))).collect();
-        if mask.true_count() == 0 {
-            return Ok(());
+        for mark in [false, true].into_iter().filter(|mark| role.is_alone(*mark)) {
+            let comes = |row| Some(arrived.weight(row) == weight && has_partner(row) == mark);
+            let mask: BooleanArray = (0..arrived.rows.num_rows()).map(comes).collect();
+            if mask.true_count() > 0 {
+                let rows = filter_record_batch(&arrived.rows, &mask)
+                    .map_err(|error| Error::compute("divide the rows of a join", error))?;
+                out.push(weighted(
+                    self.shape.marked(self.shape.alone(side, &rows)?, mark)?,
+                    weight,
+                )?)?;
+            }
         }
-        let rows = filter_record_batch(&arrived.rows, &mask)
-            .map_err(|error| Error::compute("divide the rows of a join", error))?;
-        out.push(weighted(self.shape.alone(side, &rows)?, weight)?)
+        Ok(())
     }
 
     /// Joins rows with what the other side has; returns how many partners each has found, where that
@@ -190,26 +195,26 @@ impl ChangelogJoin {
         if !found.is_empty() {
             pairs.probe.iter().for_each(|row| found[*row as usize] += 1);
         }
-        let emit_stored = |rows: Vec<Stored>, weight: i8, out: &mut Output| {
+        let emit_stored = |rows: &[Stored], has_partner: bool, weight: i8, out: &mut Output| {
             let rows = match counted {
-                None => rows,
-                Some((counted, ids)) => counted.repeat(rows, ids),
+                _ if !shape.roles[other].is_alone(has_partner) => Vec::new(),
+                None => rows.to_vec(),
+                Some((counted, ids)) => counted.repeat(rows.to_vec(), ids),
             };
             if rows.is_empty() {
                 return Ok(());
             }
-            out.push(weighted(shape.stored_alone(other, &[table], &rows)?, weight)?)
+            let rows = shape.stored_alone(other, &[table], &rows)?;
+            out.push(weighted(shape.marked(rows, has_partner)?, weight)?)
         };
-        let (comes, goes) = match shape.roles[other] {
-            Role::Semi => (turned.first, turned.last),
-            Role::Inner | Role::Outer | Role::Anti => (turned.last, turned.first),
-        };
-        emit_stored(goes, -1, out)?;
+        emit_stored(&turned.first, false, -1, out)?;
+        emit_stored(&turned.last, true, -1, out)?;
         if shape.emits_pairs() && !pairs.is_empty() {
             let rows = shape.assemble(side, &arrived.rows, &[table], pairs)?;
             out.push(changed(rows, arrived, &pairs.probe)?)?;
         }
-        emit_stored(comes, 1, out)
+        emit_stored(&turned.first, true, 1, out)?;
+        emit_stored(&turned.last, false, 1, out)
     }
 
     /// Keeps rows that may find partners yet, or be taken back.
@@ -225,7 +230,7 @@ impl ChangelogJoin {
             return Ok(());
         }
         // One partner that stays is enough.
-        let is_settled = matches!(self.shape.roles[side], Role::Semi | Role::Anti)
+        let is_settled = matches!(self.shape.roles[side], Role::Semi | Role::Anti | Role::Mark)
             && !retracts
             && !self.sides[1 - side].retracts();
         if !is_settled || found.iter().all(|found| *found == 0) {

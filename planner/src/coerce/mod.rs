@@ -21,6 +21,7 @@ mod literals;
 mod maps;
 mod repeated;
 mod rows;
+mod scalar_subquery;
 mod set_operations;
 mod subquery;
 mod texts;
@@ -87,7 +88,10 @@ pub(crate) fn prepare(
     )?;
     let plan = with_outer_types(plan)?;
     check::check_types(&plan)?;
-    Ok(plan)
+    match engine {
+        Engine::Batch => Ok(plan),
+        Engine::Streams => walk(plan, &[&|plan| scalar_subquery::of_node(plan, functions)], &[]),
+    }
 }
 
 /// Coerces the types of a plan that is prepared; its arithmetic fails where results do not fit them.

@@ -27,8 +27,9 @@ use super::agree;
 use super::depth::is_link;
 use crate::error::{fail, unsupported};
 use crate::visit::Rewrite;
+use crate::walk::{each_expression, is_subquery};
 
-/// Rewrites the condition of a filter.
+/// Rewrites the condition of a filter, and conditions that are selected or aggregated.
 ///
 /// # Errors
 /// Conditions that have no type, and correlated queries whose rows are numbered or counted off.
@@ -37,6 +38,15 @@ pub(super) fn of_node(
     engine: Engine,
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {
+    if matches!(plan, LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_)) {
+        return each_expression(plan, |expr, schema| {
+            if !expr.exists(|part| Ok(is_subquery(part)))? {
+                return Ok(Transformed::no(expr));
+            }
+            Condition { functions, engine, schema: Arc::new(schema.clone()) }
+                .of(expr, Place::Anywhere)
+        });
+    }
     let LogicalPlan::Filter(Filter { predicate, input, .. }) = plan else {
         return Ok(Transformed::no(plan));
     };

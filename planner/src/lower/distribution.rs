@@ -151,7 +151,11 @@ fn joined(ports: &[Together], on: &[(usize, usize)], join_type: JoinType) -> Opt
             let fits = left.iter().zip(right).all(is_compared);
             let keeps_left = matches!(
                 join_type,
-                JoinType::Inner | JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti
+                JoinType::Inner
+                    | JoinType::Left
+                    | JoinType::LeftSemi
+                    | JoinType::LeftAnti
+                    | JoinType::LeftMark
             );
             let leaves = if keeps_left { Together::Equal(left.clone()) } else { Together::Nowhere };
             fits.then_some(leaves)

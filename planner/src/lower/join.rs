@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{FieldRef, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
 use datafusion::common::{DFSchemaRef, JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::conjunction;
@@ -14,11 +14,11 @@ use rainstorm_engine::graph::{
 };
 use rainstorm_engine::wording::with_sql_types;
 
-use super::Lowering;
 use super::expr::renumber;
 use super::flow::{Distribution, Flow, FlowKind, FlowNode, Port, schema_of};
 use super::join_words::join_sql;
 use super::relation::{Place, Relation, field_of};
+use super::{Lowering, Share};
 use crate::stream::{Bounds, Derived, JoinMethod, WindowPairs, WindowPart, conditions, unaliased};
 
 /// Both sides of a join, with nothing in them that the join does not need.
@@ -45,7 +45,8 @@ impl Lowering<'_> {
             let table = self.lookup_table(right)?;
             return self.lookup_join(join, stream, table, left.properties.changes);
         }
-        if matches!(join.join_type, JoinType::LeftMark | JoinType::RightMark) {
+        if join.join_type == JoinType::LeftMark && self.share == Share::Best {
+            // Batch does not keep the rows that are marked.
             return self.unsupported(join_sql(join), "use a join");
         }
         let inputs = (self.lower(left)?, self.lower(right)?);
@@ -375,6 +376,9 @@ fn joined_schema(left: &SchemaRef, right: &SchemaRef, join_type: JoinType) -> Sc
     let (has_left, has_right) = outputs(join_type);
     let mut fields = side(left, has_left, fills_left_with_nulls(join_type));
     fields.extend(side(right, has_right, fills_right_with_nulls(join_type)));
+    if join_type == JoinType::LeftMark {
+        fields.push(Arc::new(Field::new("mark", DataType::Boolean, false)));
+    }
     schema_of(fields)
 }
 
@@ -392,6 +396,9 @@ fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec
     }
     if has_right {
         columns.extend(sides.right.columns.iter().map(shifted));
+    }
+    if join_type == JoinType::LeftMark {
+        columns.push(Place::Node(shift));
     }
     Ok(columns)
 }

@@ -28,10 +28,10 @@ pub(super) fn refuse(plan: &LogicalPlan) -> Result<()> {
 
 fn name(expr: &Expr) -> Option<&'static str> {
     match expr {
-        Expr::Exists(_) => Some("EXISTS outside of WHERE"),
-        Expr::InSubquery(_) => Some("IN with a query outside of WHERE"),
+        Expr::Exists(_) => Some("EXISTS in this place"),
+        Expr::InSubquery(_) => Some("IN with a query in this place"),
         Expr::SetComparison(_) => Some("this condition on ANY or ALL of a query"),
-        Expr::ScalarSubquery(_) => Some("a subquery as a value over streams"),
+        Expr::ScalarSubquery(_) => Some("a subquery as a value in this place"),
         Expr::OuterReferenceColumn(..) => Some("a LATERAL or correlated subquery over streams"),
         _ => None,
     }

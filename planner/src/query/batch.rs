@@ -213,7 +213,7 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
         Some("OUTER") if has_lateral(&optimized)? => ("LATERAL", "use a join"),
         Some("OUTER") => return Err(correlated()),
         Some("ANY") => ("this condition on ANY or ALL of a query", "use a join"),
-        Some(_) => ("EXISTS or IN with a query outside of WHERE", "use a join"),
+        Some(_) => ("EXISTS or IN with a query in this place", "use a join"),
     };
     Err(fail(unsupported(Span::empty(), format!("{what} is not supported")).with_help(help)))
 }

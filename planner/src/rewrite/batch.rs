@@ -12,6 +12,7 @@ use rainstorm_engine::function::aggregate_name;
 use super::empty::EliminateEmpty;
 use super::fallible::can_fail;
 use super::filters::PushDownFilters;
+use super::marks::MarkSubqueries;
 use super::{Rule, Rules, Simplify};
 
 /// A rule that joins by all conditions as by the last: by `=` as by IS NOT DISTINCT FROM.
@@ -46,7 +47,10 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
             _ => rule,
         }
     };
-    Ok(rules.map(mended).collect())
+    let mut rules: Rules = rules.map(mended).collect();
+    let joins = rules.iter().position(|rule| rule.name() == "scalar_subquery_to_join");
+    rules.insert(joins.unwrap_or_default(), Arc::new(MarkSubqueries));
+    Ok(rules)
 }
 
 /// Tells whether one of several conditions can fail.

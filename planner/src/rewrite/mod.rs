@@ -14,6 +14,7 @@ mod filters;
 mod grouping_sets;
 mod guards;
 mod keys;
+mod marks;
 mod simplify;
 mod top_n;
 mod watermarks;
@@ -31,6 +32,8 @@ use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::optimize_unions::OptimizeUnions;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
+use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;
+use datafusion::optimizer::scalar_subquery_to_join::ScalarSubqueryToJoin;
 use datafusion::optimizer::{Optimizer, OptimizerContext, OptimizerRule};
 
 pub(crate) use self::batch::batch_rules;
@@ -38,6 +41,7 @@ use self::empty::EliminateEmpty;
 pub(crate) use self::fallible::can_fail;
 use self::filters::PushDownFilters;
 pub(crate) use self::guards::{Asked, filtered, guarded, lazy};
+use self::marks::MarkSubqueries;
 pub(crate) use self::simplify::Simplify;
 pub(crate) use self::top_n::first_rows;
 use crate::options::options;
@@ -49,13 +53,16 @@ type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 pub(crate) type Rules = Vec<Rule>;
 
 /// Rules that hold for streams. Left out are those that need rows to end or to come once: limits
-/// pushed down, one DISTINCT turned into two aggregations, joins turned around, scalar subqueries.
+/// pushed down, one DISTINCT turned into two aggregations, joins turned around.
 fn rules(plan: &LogicalPlan) -> Result<Rules> {
     let mut rules: Rules = vec![
+        Arc::new(RewriteSetComparison::new()),
         Arc::new(OptimizeUnions::new()),
         Arc::new(Simplify::default()),
         Arc::new(ReplaceDistinctWithAggregate::new()),
         Arc::new(DecorrelatePredicateSubquery::new()),
+        Arc::new(MarkSubqueries),
+        Arc::new(ScalarSubqueryToJoin::new()),
         Arc::new(ExtractEquijoinPredicate::new()),
         Arc::new(EliminateDuplicatedExpr::new()),
         Arc::new(EliminateFilter::new()),

@@ -46,7 +46,8 @@ impl JoinMethod {
             return Ok(Self::Lookup);
         }
         let equal_nulls = join.null_equality == NullEquality::NullEqualsNull;
-        if equal_nulls || together(left.changes, right.changes) == ChangelogMode::Retract {
+        let marks = join.join_type == JoinType::LeftMark;
+        if equal_nulls || marks || together(left.changes, right.changes) == ChangelogMode::Retract {
             return Ok(Self::Unbounded);
         }
         if let Some(pairs) = window_pairs(join, left, right) {
@@ -243,10 +244,12 @@ fn upsert_keys(join: &Join, left: &Properties, right: &Properties) -> Vec<Vec<us
     let first = |side: &Properties| side.upsert_keys.first().cloned();
     let shift = left.times.len();
     let (left_key, right_key) = match join.join_type {
-        JoinType::LeftSemi | JoinType::LeftAnti => return left.upsert_keys.clone(),
+        JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => {
+            return left.upsert_keys.clone();
+        }
         JoinType::RightSemi | JoinType::RightAnti => return right.upsert_keys.clone(),
         // A row without a left one may look like one without a right one.
-        JoinType::Full | JoinType::LeftMark | JoinType::RightMark => return Vec::new(),
+        JoinType::Full | JoinType::RightMark => return Vec::new(),
         JoinType::Inner | JoinType::Left | JoinType::Right => (first(left), first(right)),
     };
     let compared = |on: &dyn Fn(&(Expr, Expr)) -> Option<usize>, key: &[usize]| {

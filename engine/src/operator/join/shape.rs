@@ -16,7 +16,7 @@ use super::keys::{equal, not_distinct};
 use super::pairs::{Pairs, Picked, Stored};
 use super::table::Table;
 use crate::batch::Batch;
-use crate::graph::OperatorNode;
+use crate::graph::{OperatorNode, OperatorSpec};
 use crate::operator::Output;
 use crate::{Error, Result};
 
@@ -31,6 +31,8 @@ pub(in crate::operator) enum Role {
     Semi,
     /// Those without a partner appear alone.
     Anti,
+    /// All appear, once and alone, with a last column that tells whether they have a partner.
+    Mark,
 }
 
 impl Role {
@@ -41,7 +43,7 @@ impl Role {
 
     /// Tells whether rows appear because they have found no partner.
     pub(in crate::operator) fn emits_unmatched(self) -> bool {
-        matches!(self, Self::Outer | Self::Anti)
+        matches!(self, Self::Outer | Self::Anti | Self::Mark)
     }
 
     /// Tells whether a row appears alone, given whether it has a partner.
@@ -50,6 +52,7 @@ impl Role {
             Self::Inner => false,
             Self::Outer | Self::Anti => !has_partner,
             Self::Semi => has_partner,
+            Self::Mark => true,
         }
     }
 }
@@ -84,6 +87,9 @@ impl JoinShape {
             let inputs = node.inputs.len();
             return Err(Error::Internal(format!("a join has two inputs, not {inputs}")));
         };
+        if join_type == JoinType::LeftMark && !matches!(node.spec, OperatorSpec::ChangelogJoin(_)) {
+            return Err(Error::Invalid(format!("{join_type} joins are not supported")));
+        }
         Ok(Self {
             roles: roles(join_type)?,
             schemas: [left.clone(), right.clone()],
@@ -104,7 +110,7 @@ impl JoinShape {
 
     /// Tells whether pairs come out.
     pub(in crate::operator) fn emits_pairs(&self) -> bool {
-        !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti))
+        !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti | Role::Mark))
     }
 
     /// Keeps the candidates that join. `rows` are of side `side`, the tables of the other.
@@ -170,6 +176,24 @@ impl JoinShape {
                 nulls.chain(columns).collect()
             };
         }
+        if self.roles[side] == Role::Mark {
+            columns.push(Arc::new(BooleanArray::from(vec![false; count])));
+        }
+        self.output_rows(columns, count)
+    }
+
+    /// Says of rows that come out [alone](Self::alone) whether they have a partner, where the join shows it.
+    pub(in crate::operator) fn marked(
+        &self,
+        rows: RecordBatch,
+        has_partner: bool,
+    ) -> Result<RecordBatch> {
+        if !has_partner || !self.roles.contains(&Role::Mark) {
+            return Ok(rows);
+        }
+        let (_, mut columns, count) = rows.into_parts();
+        columns.pop();
+        columns.push(Arc::new(BooleanArray::from(vec![true; count])));
         self.output_rows(columns, count)
     }
 
@@ -240,11 +264,7 @@ impl JoinShape {
         out: &mut Output,
     ) -> Result<()> {
         let role = self.roles[side];
-        let comes_out = |row: usize| match role {
-            Role::Inner => false,
-            Role::Semi => found[row],
-            Role::Outer | Role::Anti => !found[row] && is_final(row),
-        };
+        let comes_out = |row: usize| role.is_alone(found[row]) && (found[row] || is_final(row));
         if role == Role::Inner {
             return Ok(());
         }
@@ -300,7 +320,7 @@ fn mark(tables: &mut [Marked<'_>], stored: &[Stored]) -> Vec<Stored> {
 }
 
 fn roles(join_type: JoinType) -> Result<[Role; 2]> {
-    use Role::{Anti, Inner, Outer, Semi};
+    use Role::{Anti, Inner, Mark, Outer, Semi};
     match join_type {
         JoinType::Inner => Ok([Inner, Inner]),
         JoinType::Left => Ok([Outer, Inner]),
@@ -310,7 +330,8 @@ fn roles(join_type: JoinType) -> Result<[Role; 2]> {
         JoinType::RightSemi => Ok([Inner, Semi]),
         JoinType::LeftAnti => Ok([Anti, Inner]),
         JoinType::RightAnti => Ok([Inner, Anti]),
-        other => Err(Error::Invalid(format!("{other} joins are not supported"))),
+        JoinType::LeftMark => Ok([Mark, Inner]),
+        JoinType::RightMark => Err(Error::Invalid(format!("{join_type} joins are not supported"))),
     }
 }
 
