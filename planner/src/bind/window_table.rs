@@ -1,7 +1,8 @@
 //! `TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL …))` and its relatives.
 
+use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
-use datafusion::common::{Column, DFSchema};
+use datafusion::common::{Column, DFSchema, ExprSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
@@ -19,8 +20,8 @@ use crate::hint;
 use crate::interval::interval_ms;
 use crate::parse::PARTITION;
 use crate::stream::{
-    Domain, SessionTable, TimeColumn, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable, node_of,
-    plan_of, time_of, times_of, unaliased,
+    Domain, SessionTable, TimeColumn, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable,
+    is_updated, node_of, plan_of, time_of, times_of, unaliased,
 };
 
 /// Plans windowing table functions, with `TABLE(…)` around them or not, with `TABLE` and
@@ -338,8 +339,13 @@ impl Call {
         if time == Some(TimeColumn::Processing) {
             return Ok((None, Domain::Clock));
         }
+        let is_timestamp = matches!(input.schema().data_type(&column)?, DataType::Timestamp(..));
         match time.and_then(cut_by) {
             Some(domain) => Ok((Some(column), domain)),
+            // Windows of updated rows wait for no watermark.
+            None if is_timestamp && self.function != "SESSION" && is_updated(input)? => {
+                Ok((Some(column), Domain::Event))
+            }
             None => Err(fail(
                 SqlError::at(
                     SqlErrorCode::InvalidStatement,

@@ -59,7 +59,7 @@ impl Lowering<'_> {
         if !window.as_ref().is_some_and(is_pending) {
             input = input.assign_windows(&mut self.flow)?;
         }
-        self.check_changelog(aggregate, &below.properties, window.is_some())?;
+        self.check_changelog(aggregate, &below.properties)?;
         let prepared =
             self.prepare(aggregate, input, &below.properties, &groups, window.as_ref())?;
         match window {
@@ -69,17 +69,9 @@ impl Lowering<'_> {
     }
 
     /// Refuses rows taken back where they cannot be.
-    fn check_changelog(
-        &self,
-        aggregate: &Aggregate,
-        input: &Properties,
-        windowed: bool,
-    ) -> Result<()> {
+    fn check_changelog(&self, aggregate: &Aggregate, input: &Properties) -> Result<()> {
         if input.changes == ChangelogMode::AppendOnly {
             return Ok(());
-        }
-        if windowed {
-            return self.unsupported("a window aggregate over an updating input", "");
         }
         for expr in &aggregate.aggr_expr {
             let call = call_of(expr)?;

@@ -24,6 +24,9 @@ impl GroupWindow {
     }
 
     fn among(groups: &[Option<usize>], input: &Properties) -> Option<Self> {
+        if input.changes == ChangelogMode::Retract {
+            return None;
+        }
         let windows: Vec<Option<(WindowPart, RowWindow)>> =
             groups.iter().map(|group| input.times[(*group)?]?.window()).collect();
         let mut candidates: Vec<RowWindow> =

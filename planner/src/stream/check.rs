@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use super::join::{JoinMethod, as_of};
 use super::nodes::{TemporalTable, WindowTable, describe_cut, node_of};
-use super::property::Properties;
+use super::property::{OutputWatermark, Properties};
 use super::rules::column_of;
 use super::{Derived, describe_window};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
@@ -75,10 +75,20 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
     let (Some(table), [input]) = (node_of::<WindowTable>(node.plan), node.inputs.as_slice()) else {
         return Ok(());
     };
-    let Some(time) = &table.time else { return Ok(()) };
-    // Without a watermark nothing is late: all windows are over when the rows have ended, as those
-    // of a condition that is never true do at once.
-    if input.properties.bounded && input.properties.watermark.domain().is_none() {
+    let Some(time) = &table.time else {
+        if input.properties.changes == ChangelogMode::AppendOnly {
+            return Ok(());
+        }
+        let message = "a window of processing time over an updating input is not supported";
+        return refuse(
+            message.to_owned(),
+            "a row would be taken back from another window than it came to",
+        );
+    };
+    // Where no watermark comes before the end nothing is late.
+    let watermark = input.properties.watermark;
+    let is_held = matches!(watermark, OutputWatermark::None | OutputWatermark::HeldToEnd(_));
+    if is_held || input.properties.keeps_windows_open() {
         return Ok(());
     }
     let known = column_of(time, table.input.schema()).and_then(|time| input.properties.times[time]);

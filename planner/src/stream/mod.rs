@@ -20,6 +20,7 @@ mod top_n;
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_engine::graph::ChangelogMode;
 
 pub(crate) use aggregate::{GroupWindow, emission};
 pub(crate) use check::check;
@@ -79,6 +80,17 @@ pub(crate) fn times_of(plan: &LogicalPlan) -> Result<Vec<Option<TimeColumn>>> {
         _ => rules::properties(plan, inputs, Results::Changes),
     })?;
     Ok(derived.properties.times)
+}
+
+/// Tells whether rows of a bound plan are updated, or would be if they did not end.
+///
+/// # Errors
+/// As [`derive`].
+pub(crate) fn is_updated(plan: &LogicalPlan) -> Result<bool> {
+    let derived = derive_by(plan, &|plan, inputs| {
+        Ok(Properties { bounded: false, ..rules::properties(plan, inputs, Results::Changes)? })
+    })?;
+    Ok(derived.properties.changes == ChangelogMode::Retract)
 }
 
 /// A rule that tells what is known of a node's rows, given what is known of its inputs'.

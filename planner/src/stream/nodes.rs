@@ -200,7 +200,12 @@ impl Node for WindowTable {
             Some(time) => column_of(time, self.input.schema()).and_then(|time| input.times[time]),
             None => Some(TimeColumn::Processing),
         };
-        let mut known = input.passed();
+        // A row comes once per window.
+        let mut known = Properties { upsert_keys: Vec::new(), ..input.passed() };
+        if self.time.is_some() && input.keeps_windows_open() {
+            known.times.extend(WindowPart::ALL.map(|_| None));
+            return Ok(known);
+        }
         let domain = if self.time.is_some() {
             time.and_then(TimeColumn::above_watermark).unwrap_or(Domain::Event)
         } else {
@@ -215,8 +220,6 @@ impl Node for WindowTable {
         let kind = WindowKind { window: Cut::Even(self.window), domain };
         let window = RowWindow { kind, number: input.next_window(), over };
         known.times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
-        // A row comes once per window.
-        known.upsert_keys.clear();
         Ok(known)
     }
 }

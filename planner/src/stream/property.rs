@@ -199,6 +199,13 @@ impl Properties {
         Self { waits: false, state: State::None, ..self.clone() }
     }
 
+    /// Tells whether no window of these rows is ever over. Its start and end are plain columns then, and
+    /// what is grouped by them is updated.
+    pub(crate) fn keeps_windows_open(&self) -> bool {
+        self.changes == ChangelogMode::Retract
+            || (!self.bounded && self.watermark == OutputWatermark::None)
+    }
+
     /// Returns the column that is this part of a window.
     pub(crate) fn window_column(&self, part: WindowPart, window: RowWindow) -> Option<usize> {
         let wanted = Some((part, window.number));
