@@ -35,6 +35,9 @@ fn encode_spec(spec: &OperatorSpec) -> Result<Spec> {
         OperatorSpec::Unnest(UnnestSpec { arrays, keeps_nulls }) => {
             Spec::Unnest(proto::Unnest { arrays: to_wire(arrays), keeps_nulls: *keeps_nulls })
         }
+        OperatorSpec::ChangelogEncode(key) => {
+            Spec::ChangelogEncode(proto::ChangelogEncode { key: to_wire(key) })
+        }
         OperatorSpec::WindowAssign(spec) => Spec::WindowAssign(window::encode(spec)),
         OperatorSpec::SessionAssign(spec) => Spec::SessionAssign(window::encode_session(spec)),
         OperatorSpec::WindowAggregate(spec) => {
@@ -85,6 +88,7 @@ fn decode_spec(spec: &Spec, decoder: Decoder<'_>) -> Result<OperatorSpec> {
         Spec::Unnest(proto::Unnest { arrays, keeps_nulls }) => {
             OperatorSpec::Unnest(UnnestSpec { arrays: indices(arrays), keeps_nulls: *keeps_nulls })
         }
+        Spec::ChangelogEncode(spec) => OperatorSpec::ChangelogEncode(indices(&spec.key)),
         Spec::WindowAssign(spec) => OperatorSpec::WindowAssign(window::decode(spec)?),
         Spec::SessionAssign(spec) => OperatorSpec::SessionAssign(window::decode_session(spec)),
         Spec::WindowAggregate(spec) => {

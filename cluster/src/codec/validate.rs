@@ -147,6 +147,7 @@ fn check_operator(operator: &OperatorNode) -> Result<()> {
             check_ordered(operator, &spec.keys, &spec.order_by, usize::from(spec.numbered))
         }
         OperatorSpec::Unnest(spec) => check_columns(&spec.arrays, left, "an array"),
+        OperatorSpec::ChangelogEncode(key) => check_columns(key, left, "a key of changes"),
         OperatorSpec::WindowAssign(window) => check_window(window, left),
         OperatorSpec::SessionAssign(spec) => {
             check_columns(&spec.keys, left, "a session's key")?;

@@ -186,6 +186,7 @@ fn state_name(node: &OperatorNode) -> Option<&'static str> {
         OperatorSpec::Project(_)
         | OperatorSpec::Filter(_)
         | OperatorSpec::Unnest(_)
+        | OperatorSpec::ChangelogEncode(_)
         | OperatorSpec::WindowAssign(_) => None,
         OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => None,
         OperatorSpec::SessionAssign(_) => Some("SessionAssign"),

@@ -6,6 +6,7 @@ mod as_written;
 mod assign;
 mod average;
 mod bounded;
+mod change_weight;
 mod char_field;
 mod char_pattern;
 mod clock;
@@ -48,6 +49,7 @@ pub use arithmetic::{Arithmetic, CHECKED_CHAIN, LINK, chain_operators, operators
 pub use as_written::AS_WRITTEN;
 pub use assign::ASSIGN;
 pub use bounded::MAX_LENGTH;
+pub use change_weight::CHANGE_WEIGHT;
 pub(crate) use clock::at;
 pub use clock::is_current_time;
 pub(crate) use coarser::to_coarser;
@@ -85,6 +87,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(time_text::functions());
     functions.extend(text::functions());
     functions.extend(any::functions());
+    functions.extend(change_weight::functions());
     functions.extend(element::functions());
     functions.extend(regexp::functions());
     functions.extend(rows::functions());

@@ -13,9 +13,10 @@ use datafusion::logical_expr::{AggregateUDF, HigherOrderUDF, ScalarUDF, WindowUD
 use super::arithmetic::{Links, LongQuotients};
 use super::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
 use super::{
-    AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, EQUAL_FLOATS, INTERVAL_IN_DAYS, INTERVAL_KEY,
-    INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN, RENAME_FIELDS, TIMESTAMP_TEXT, TO_COARSER,
-    WIDE_SUM, WRAPPING_SUM, bounded, date_bin, date_trunc, percentile, rounding, sql_typed,
+    AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, EQUAL_FLOATS, INTERVAL_IN_DAYS,
+    INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN, RENAME_FIELDS, TIMESTAMP_TEXT,
+    TO_COARSER, WIDE_SUM, WRAPPING_SUM, bounded, date_bin, date_trunc, percentile, rounding,
+    sql_typed,
 };
 use crate::time::ClockRef;
 
@@ -82,6 +83,7 @@ fn insert<T>(
 const INTERNAL: &[&str] = &[
     AS_WRITTEN,
     ASSIGN,
+    CHANGE_WEIGHT,
     CHECKED_CHAIN,
     EQUAL_FLOATS,
     INTERVAL_IN_DAYS,

@@ -18,6 +18,7 @@ impl OperatorSpec {
             Self::Project(_) => "Project",
             Self::Filter(_) => "Filter",
             Self::Unnest(_) => "Unnest",
+            Self::ChangelogEncode(_) => "ChangelogEncode",
             Self::WindowAssign(_) => "WindowAssign",
             Self::SessionAssign(_) => "SessionAssign",
             Self::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => {

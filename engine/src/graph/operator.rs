@@ -19,6 +19,8 @@ pub enum OperatorSpec {
     Filter(Arc<dyn PhysicalExpr>),
     /// Repeats each row for the elements of its arrays.
     Unnest(UnnestSpec),
+    /// Makes insertions of changes, with their kind as a first column. An update leaves these columns as they are.
+    ChangelogEncode(Vec<usize>),
     /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
     WindowAssign(WindowSpec),
     /// Appends the window's columns to the rows of sessions once these are over.
@@ -58,6 +60,7 @@ impl OperatorSpec {
             Self::Project(_)
             | Self::Filter(_)
             | Self::Unnest(_)
+            | Self::ChangelogEncode(_)
             | Self::SessionAssign(_)
             | Self::GroupAggregate(_)
             | Self::WindowJoin(_)

@@ -69,6 +69,7 @@ fn shows_order(spec: &OperatorSpec) -> Option<bool> {
         OperatorSpec::Project(_)
         | OperatorSpec::Filter(_)
         | OperatorSpec::Unnest(_)
+        | OperatorSpec::ChangelogEncode(_)
         | OperatorSpec::WindowAssign(_)
         | OperatorSpec::LookupJoin(_) => None,
         OperatorSpec::Limit(_) => Some(true),

@@ -1,5 +1,6 @@
 //! From an operator's node in the graph to the operator.
 
+use super::changelog_encode::ChangelogEncode;
 use super::changelog_join::ChangelogJoin;
 use super::filter::Filter;
 use super::group_aggregate::GroupAggregate;
@@ -33,6 +34,9 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         }
         OperatorSpec::Filter(predicate) => Box::new(TransformOperator(Filter::new(predicate))),
         OperatorSpec::Unnest(spec) => Box::new(TransformOperator(Unnest::new(spec, &node.output))),
+        OperatorSpec::ChangelogEncode(key) => {
+            Box::new(TransformOperator(ChangelogEncode::new(key, &node.output)))
+        }
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::SessionAssign(spec) => Box::new(SessionAssign::new(spec, node, context)?),
         OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => {

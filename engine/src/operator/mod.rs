@@ -5,6 +5,7 @@
 
 mod aggregate;
 mod build;
+mod changelog_encode;
 mod changelog_join;
 mod filter;
 mod group_aggregate;

@@ -7,7 +7,6 @@ use datafusion::logical_expr::Expr;
 use rainstorm_engine::connector::ConnectorInfo;
 use rainstorm_engine::connector::datagen::FIELD_OPTIONS_PREFIX;
 use rainstorm_engine::connector::{self, TableOptions};
-use rainstorm_engine::function::aggregate_name;
 use sqlparser::tokenizer::Span;
 
 use crate::catalog::TableDefinition;

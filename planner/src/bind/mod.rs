@@ -1,6 +1,7 @@
 //! From syntax trees to logical plans, through DataFusion's SQL planner.
 
 mod casts;
+mod changelog;
 mod element;
 mod group_window;
 mod hinted;
@@ -129,15 +130,19 @@ impl<'a> Binder<'a> {
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
-        let source = Arc::new(CatalogTable::new(Arc::clone(table)));
+        let lines = table.lines().map(Arc::new);
+        let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(table))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
         let shortened =
             table.physical_columns().any(|column| coarser_unit(&column.declared).is_some());
-        if !computed && !shortened && table.watermark.is_none() {
+        if !computed && !shortened && table.watermark.is_none() && lines.is_none() {
             return Ok(source);
         }
         let name = TableReference::bare(table.name.as_str());
         let mut scan = LogicalPlanBuilder::scan(name, source, None)?;
+        if lines.is_some() {
+            scan = changelog::rows(scan, self.context.functions)?;
+        }
         if shortened {
             let columns = table.physical_columns().map(|column| self.declared(column));
             scan = scan.project(columns.collect::<Result<Vec<_>>>()?)?;
@@ -157,7 +162,8 @@ impl<'a> Binder<'a> {
             builder = builder.project(columns)?;
         }
         let mut plan = builder.build()?;
-        if let Some((time, expr)) = &table.watermark {
+        // A row of any age may be changed.
+        if let (Some((time, expr)), None) = (&table.watermark, lines) {
             let expr = self.expression(expr, plan.schema())?;
             let column = plan.schema().columns().into_iter().find(|column| column.name == *time);
             let Some(column) = column else {

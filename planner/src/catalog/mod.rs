@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::connector::TableOptions;
+use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
 use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
@@ -92,6 +93,23 @@ impl TableDefinition {
             partition_by: self.physical_indices(&self.partitioned_by),
             primary_key: self.physical_indices(&self.primary_key),
         }
+    }
+
+    /// Returns the lines of a changelog as a plain table: the kind of each change, then the row. `None` of
+    /// other tables.
+    pub(crate) fn lines(&self) -> Option<Self> {
+        let kind = Column {
+            name: self.options.get(CHANGELOG_COLUMN)?.clone(),
+            data_type: DataType::Utf8View,
+            declared: "STRING".to_owned(),
+            nullable: true,
+            kind: ColumnKind::Physical,
+            comment: None,
+        };
+        let columns = [kind].into_iter().chain(self.physical_columns().cloned()).collect();
+        let mut lines = Self { columns, watermark: None, primary_key: Vec::new(), ..self.clone() };
+        lines.options.remove(CHANGELOG_COLUMN);
+        Some(lines)
     }
 
     /// Returns the table with options of a hint over its own.

@@ -214,6 +214,9 @@ fn operator_text(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         OperatorSpec::Project(exprs) => format!("Project: {}", list(exprs.iter().map(sql))),
         OperatorSpec::Filter(predicate) => format!("Filter: {}", sql(predicate)),
         OperatorSpec::Unnest(spec) => format!("Unnest: {}", names(&spec.arrays, input)),
+        OperatorSpec::ChangelogEncode(key) => {
+            format!("ChangelogEncode: key [{}]", names(key, input))
+        }
         OperatorSpec::WindowAssign(window) => {
             format!("WindowAssign: {}", window_text(window, input))
         }
@@ -428,6 +431,7 @@ fn state_text(spec: &OperatorSpec) -> Option<&'static str> {
         OperatorSpec::Project(_)
         | OperatorSpec::Filter(_)
         | OperatorSpec::Unnest(_)
+        | OperatorSpec::ChangelogEncode(_)
         | OperatorSpec::WindowAssign(_) => None,
         OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => None,
         OperatorSpec::WindowAggregate(_) => Some("open windows"),

@@ -115,6 +115,7 @@ fn passed(operator: &OperatorNode, ports: &[Together]) -> Option<Together> {
             let stays = |column| (!spec.arrays.contains(&column)).then_some(column);
             Some(first.moved(&(0..operator.output.fields().len()).map(stays).collect::<Vec<_>>()))
         }
+        OperatorSpec::ChangelogEncode(_) => Some(first.moved(&[])),
         OperatorSpec::Limit(_) | OperatorSpec::Sort(_) => (first == Together::All).then_some(first),
         // Its columns stay where they are.
         OperatorSpec::SessionAssign(spec) => first.has_equal(&spec.keys).then_some(first),

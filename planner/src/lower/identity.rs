@@ -86,6 +86,7 @@ fn keeps_state(node: &FlowNode) -> bool {
             OperatorSpec::Project(_)
                 | OperatorSpec::Filter(_)
                 | OperatorSpec::Unnest(_)
+                | OperatorSpec::ChangelogEncode(_)
                 | OperatorSpec::WindowAssign(_)
         )
     )

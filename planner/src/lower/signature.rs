@@ -32,6 +32,7 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         OperatorSpec::Unnest(spec) => {
             vec!["unnest".to_owned(), spec.arrays.iter().map(left).collect()]
         }
+        OperatorSpec::ChangelogEncode(_) => vec!["encode".to_owned()],
         OperatorSpec::WindowAssign(window) => vec!["assign".to_owned(), of_window(*window, &left)],
         OperatorSpec::SessionAssign(spec) => {
             let keys = spec.keys.iter().map(left).collect::<Vec<_>>().join(",");

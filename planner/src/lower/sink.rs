@@ -9,11 +9,11 @@ use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::connector::SinkMode;
 use rainstorm_engine::graph::{
-    BatchQuery, ChangelogMode, LimitSpec, SinkSpec, SinkTarget, SourceSpec,
+    BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
 };
 
 use super::Lowering;
-use super::flow::{Distribution, FlowKind, FlowNode, Port};
+use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::analysis::{describe, table_options};
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
@@ -53,7 +53,13 @@ impl Lowering<'_> {
         let distribution =
             if keyed { Distribution::Keys(primary_key) } else { Distribution::Forward };
         let parallelism = input.parallelism(&self.flow);
-        self.add_sink(spec, nodes, distribution, parallelism);
+        let port = Port { from: nodes, distribution };
+        match table.lines() {
+            Some(lines) => {
+                self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism)
+            }
+            None => self.add_sink(spec, port, parallelism),
+        }
         Ok(())
     }
 
@@ -91,13 +97,17 @@ impl Lowering<'_> {
             partitioned: None,
         });
         self.restarts = true;
-        self.add_sink(sink_of(table, overwrite), vec![source], Distribution::Forward, 1);
+        let port = Port { from: vec![source], distribution: Distribution::Forward };
+        match table.lines() {
+            Some(lines) => self.add_changelog(&lines, overwrite, None, port, 1),
+            None => self.add_sink(sink_of(table, overwrite), port, 1),
+        }
         Ok(())
     }
 
     /// Returns what a table takes.
     fn sink_mode(&self, table: &TableDefinition, overwrite: bool) -> Result<SinkMode> {
-        let Some(mode) = describe(table)?.sink else {
+        let Some(mode) = takes(table)? else {
             let message = format!(
                 "table '{}' cannot be written: connector '{}' only reads",
                 table.name, table.connector
@@ -137,7 +147,7 @@ impl Lowering<'_> {
         );
         let help = match mode {
             SinkMode::Upsert => "declare a PRIMARY KEY … NOT ENFORCED",
-            _ => "aggregate per window, or write into a table that takes changes, such as print",
+            _ => "aggregate per window, or let the table take changes: 'changelog.column' = 'op'",
         };
         Err(fail(unsupported(self.span, message).with_help(help)))
     }
@@ -165,26 +175,53 @@ impl Lowering<'_> {
             changelog,
             upsert_key: upsert_key.clone(),
         };
-        self.add_sink(spec, nodes, Distribution::Single, 1);
+        self.add_sink(spec, Port { from: nodes, distribution: Distribution::Single }, 1);
         Ok((changelog, upsert_key))
     }
 
-    fn add_sink(
+    /// Writes changes into the lines of a changelog. Without a key none is known to be an update.
+    fn add_changelog(
         &mut self,
-        spec: SinkSpec,
-        from: Vec<super::FlowId>,
-        distribution: Distribution,
+        lines: &TableDefinition,
+        overwrite: bool,
+        key: Option<Vec<usize>>,
+        port: Port,
         parallelism: usize,
     ) {
+        let sink = sink_of(lines, overwrite);
+        let row = self.flow.schema(port.from[0]).fields();
+        let key = key.unwrap_or_else(|| (0..row.len()).collect());
+        let schema = schema_of([&sink.schema.fields()[..1], &row[..]].concat());
+        let encode = self.flow.add(FlowNode {
+            kind: FlowKind::Operator(OperatorSpec::ChangelogEncode(key)),
+            ports: vec![port],
+            schema,
+            changelog: ChangelogMode::AppendOnly,
+            parallelism,
+            partitioned: None,
+        });
+        self.add_sink(
+            sink,
+            Port { from: vec![encode], distribution: Distribution::Forward },
+            parallelism,
+        );
+    }
+
+    fn add_sink(&mut self, spec: SinkSpec, port: Port, parallelism: usize) {
         self.flow.add(FlowNode {
             schema: Arc::clone(&spec.schema),
             changelog: spec.changelog,
             kind: FlowKind::Sink(Box::new(spec)),
-            ports: vec![Port { from, distribution }],
+            ports: vec![port],
             parallelism,
             partitioned: None,
         });
     }
+}
+
+/// Returns what a table takes, `None` where it is not written.
+fn takes(table: &TableDefinition) -> Result<Option<SinkMode>> {
+    Ok(table.lines().map(|_| SinkMode::Changelog).or(describe(table)?.sink))
 }
 
 /// Returns the sink of a table that takes insertions.
@@ -216,7 +253,7 @@ pub(crate) fn results_for(
     first_rows: Option<LimitSpec>,
     plan: &LogicalPlan,
 ) -> Result<Results> {
-    let is_insert = describe(table)?.sink == Some(SinkMode::Insert);
+    let is_insert = takes(table)? == Some(SinkMode::Insert);
     let is_final = is_insert || first_rows.is_some();
     if is_final { Ok(Results::Final) } else { results_of(plan) }
 }

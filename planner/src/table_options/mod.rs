@@ -3,6 +3,7 @@
 mod path;
 
 use rainstorm_engine::connector::describe;
+use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::path::absolute_url;
@@ -53,7 +54,10 @@ pub(crate) fn check_options(
     whole: Span,
 ) -> Result<(), SqlErrors> {
     let described = describe(&table.connector, &table.connector_options());
-    let Err(error) = described else { return check_path(table, options, whole) };
+    let Err(error) = described else {
+        check_changelog(table, options, whole)?;
+        return check_path(table, options, whole);
+    };
     let message = error.to_string();
     let is_named = |name: &str| message.contains(&format!("column '{name}'"));
     let column = columns.iter().find(|column| is_named(&column.name.value));
@@ -73,6 +77,23 @@ pub(crate) fn check_options(
     let mut refused = SqlError::at(SqlErrorCode::InvalidOption, span, message);
     refused.help = help;
     Err(refused.into())
+}
+
+fn check_changelog(
+    table: &TableDefinition,
+    options: &[TableOption],
+    whole: Span,
+) -> Result<(), SqlErrors> {
+    let Some(name) = table.options.get(CHANGELOG_COLUMN) else { return Ok(()) };
+    if !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
+        return Ok(());
+    }
+    let option = options.iter().find(|option| option.key == CHANGELOG_COLUMN);
+    let span = option.map_or(whole, |option| option.value_span);
+    let message =
+        format!("column '{name}' has the kinds of changes, and is none of the table's rows");
+    let help = "leave it out of the columns: in the files it stands before them";
+    Err(SqlError::at(SqlErrorCode::InvalidOption, span, message).with_help(help).into())
 }
 
 fn check_path(

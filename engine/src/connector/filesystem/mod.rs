@@ -60,8 +60,7 @@ mod watch_tests;
 mod writer;
 
 pub use conditions::enforces;
-pub use options::OPTIONS;
-pub use options::comes_once;
+pub use options::{CHANGELOG_COLUMN, OPTIONS, comes_once};
 pub use overlap::overlap;
 pub use partition_commit::{PREFIXES, awaits_watermark};
 pub use pattern::Pattern;

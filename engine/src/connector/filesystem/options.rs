@@ -12,12 +12,18 @@ use crate::format::{Compression, CsvStyle, Format};
 use crate::storage::Input;
 use crate::{Error, Result};
 
+/// The option that makes lines changes, and names the column of their kinds. Plans take care of that: to the
+/// connector it is a column as any.
+pub const CHANGELOG_COLUMN: &str = "changelog.column";
+
 /// The options of the connector.
 pub const OPTIONS: &[&str] = &[
     "path",
     "format",
     "compression",
     "on-error",
+    CHANGELOG_COLUMN,
+    "changelog.mode",
     "source.monitor-interval",
     "source.follow",
     "csv.header",
@@ -46,6 +52,7 @@ pub const OPTIONS: &[&str] = &[
 /// can say here.
 const FIXED: &[(&str, &str)] = &[
     ("auto-compaction", "false"),
+    ("changelog.mode", "all"),
     ("csv.allow-comments", "false"),
     ("json.fail-on-missing-field", "false"),
     ("json.timestamp-format.standard", "SQL"),
