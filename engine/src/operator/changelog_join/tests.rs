@@ -251,7 +251,7 @@ fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> 
             let count = rows.entry(row.to_owned()).or_default();
             *count += if sign == "+" { 1 } else { -1 };
             let mut keys = row.split_whitespace().step_by(4);
-            let is_joined = keys.any(|key| key != "~");
+            let is_joined = keys.any(|key| !["~", "false"].contains(&key));
             assert!(*count >= 0 || !is_joined, "{join_type}: {line} of what was not there");
         }
     };
@@ -301,6 +301,23 @@ async fn the_answer_is_that_of_a_batch_join() {
                 assert_eq!(found, expected, "{join_type} on {condition}, {inputs:?}, seed {seed}");
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn marked_rows_are_those_of_a_semi_and_an_anti_join() {
+    let modes = [[APPEND, APPEND], [RETRACT, APPEND], [APPEND, RETRACT], [RETRACT, RETRACT]];
+    for (seed, inputs) in (0..).zip(modes) {
+        let case = compare::Case::random(seed, 50);
+        let mut expected = Vec::new();
+        for (join_type, mark) in [(JoinType::LeftSemi, true), (JoinType::LeftAnti, false)] {
+            let rows = case.expected(join_type, "l.k = r.k AND l.n < r.n").await;
+            expected.extend(rows.iter().map(|row| format!("{row} {mark}")));
+        }
+        expected.sort();
+        let filter = Some(greater("n", 5, "n", 1));
+        let spec = ChangelogJoinSpec { filter, ..spec(JoinType::LeftMark, inputs) };
+        assert_eq!(run(spec, &case, seed), expected, "{inputs:?}");
     }
 }
 

@@ -59,6 +59,7 @@ pub(crate) mod compare {
     pub(crate) fn harness(spec: OperatorSpec, join_type: JoinType) -> Harness {
         let right = "rk:int rn:int rws:ts rwe:ts";
         let output = match sides(join_type) {
+            _ if join_type == JoinType::LeftMark => format!("{COLUMNS} mark:bool"),
             (true, true) => format!("{COLUMNS} {right}"),
             (true, false) => COLUMNS.to_owned(),
             _ => right.to_owned(),
