@@ -56,6 +56,16 @@ impl ParquetBytes {
         self.expected.iter().skip(1).map(bytes).max().unwrap_or(0) as usize
     }
 
+    /// Fails where what has been fetched may be of another file than the footer was.
+    async fn check_version(&self) -> Result<()> {
+        if self.meta.e_tag.is_none()
+            || self.store.head(&self.meta.location).await?.e_tag == self.meta.e_tag
+        {
+            return Ok(());
+        }
+        Err(ParquetError::External("it was replaced while it was read".into()))
+    }
+
     /// Begins with the request after this one, and returns this one's fetch if that has begun.
     fn advance(&self, request: &Request) -> Option<Fetch> {
         let place = self.expected.iter().position(|expected| expected == request)?;
@@ -79,12 +89,12 @@ impl AsyncFileReader for ParquetBytes {
 
     fn get_byte_ranges(&mut self, ranges: Request) -> BoxFuture<'_, Result<Vec<Bytes>>> {
         let fetch = async move {
-            Ok(match self.advance(&ranges) {
-                Some(fetch) => {
-                    fetch.await.map_err(|error| ParquetError::External(error.into()))??
-                }
-                None => self.store.get_ranges(&self.meta.location, &ranges).await?,
-            })
+            let fetched = match self.advance(&ranges) {
+                Some(fetch) => fetch.await.map_err(|error| ParquetError::External(error.into()))?,
+                None => self.store.get_ranges(&self.meta.location, &ranges).await,
+            };
+            self.check_version().await?;
+            Ok(fetched?)
         };
         fetch.boxed()
     }
