@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::batch_query::QueryTable;
+use rainstorm_engine::connector::comes_once;
 use rainstorm_engine::graph::{BatchQuery, SourceSpec};
 use sqlparser::tokenizer::Span;
 
@@ -180,6 +181,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// those that it can.
 fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     refuse_streaming(plan)?;
+    refuse_second_reading(plan)?;
     let optimized = match rewrite::run(batch_rules(plan)?, plan.clone()) {
         Err(error) if matches!(error.find_root(), DataFusionError::SchemaError(..)) => {
             return Err(correlated());
@@ -231,6 +233,28 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
         let message = format!("{what} is not supported in batch mode");
         let help = "SET 'execution.runtime-mode' = 'streaming'";
         Err(fail(unsupported(Span::empty(), message).with_help(help)))
+    })?;
+    Ok(())
+}
+
+/// Refuses two scans of what comes once: streams share a source, and batch does not.
+fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
+    let mut read = Vec::new();
+    plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node
+            && let Some(table) = CatalogTable::definition_of(&scan.source)
+            && comes_once(&table.connector, &table.options)
+        {
+            if read.contains(table) {
+                let message = format!(
+                    "table '{}' comes only once: reading it twice is not supported in batch mode",
+                    table.name
+                );
+                return Err(fail(unsupported(Span::empty(), message)));
+            }
+            read.push(Arc::clone(table));
+        }
+        Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(())
 }
