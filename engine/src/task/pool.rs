@@ -56,6 +56,8 @@ struct State {
     splits: BTreeMap<usize, SharedSplit>,
     /// How many there were.
     known: usize,
+    /// Of those from this number on no piece has been made.
+    uncut: usize,
     /// The highest watermark of splits that have ended.
     reached: TimestampMs,
     /// What comes of looking for splits that are added, while that is under way.
@@ -339,11 +341,13 @@ impl SplitPool {
         let is_candidate = |it: &SharedSplit| it.has_more() && is_behind(it) && is_for_it(it);
         let candidates = state.splits.iter_mut().filter(|(_, split)| is_candidate(split));
         // Where a piece of one is being made for another subtask, the next is as good.
-        let rank = |(key, split): &(&usize, &mut SharedSplit)| {
+        let rank = |(_, split): &(&usize, &mut SharedSplit)| {
             let time = if self.reading.by_time { split.watermark } else { TimestampMs::MIN };
-            (split.cut.is_some(), time, **key)
+            (split.cut.is_some(), time)
         };
-        let Some((&key, split)) = candidates.min_by_key(rank) else { return Ok(Taken::Nothing) };
+        let next = least(candidates, rank, (false, TimestampMs::MIN));
+        let Some((&key, split)) = next else { return Ok(Taken::Nothing) };
+        state.uncut = state.uncut.max(key + 1);
         let Some(piece) = split.ready.take() else {
             let cut = split.cut.take().unwrap_or_else(|| self.cut(key, split, size));
             split.cut = Some(cut.clone());
@@ -406,7 +410,7 @@ impl SplitPool {
         let state = self.lock();
         let untaken = state.splits.values().filter(|split| split.has_more());
         let open = state.splits.values().flat_map(|split| split.open.values().copied());
-        untaken.map(|split| split.watermark).chain(open).min()
+        least(untaken.map(|split| split.watermark).chain(open), |time| *time, TimestampMs::MIN)
     }
 
     /// Returns the highest watermark of splits that have ended, where others may be added: without
@@ -445,9 +449,25 @@ impl SplitPool {
     /// Returns the share of one subtask in the bytes that untaken pieces hold.
     pub(super) fn memory_bytes(&self) -> usize {
         let state = self.lock();
-        let ready = state.splits.values().filter_map(SharedSplit::untaken);
+        let ready = state.splits.range(..state.uncut).filter_map(|(_, split)| split.untaken());
         ready.map(|(_, reader)| reader.memory_bytes()).sum::<usize>() / self.readers
     }
+}
+
+/// Returns the first item of the least rank, and looks no further than one of the `lowest` that there is:
+/// thousands of files may wait.
+fn least<T, R: Ord + Copy>(
+    mut items: impl Iterator<Item = T>,
+    rank: impl Fn(&T) -> R,
+    lowest: R,
+) -> Option<T> {
+    let mut best = items.next()?;
+    while rank(&best) > lowest
+        && let Some(item) = items.next()
+    {
+        best = std::cmp::min_by_key(best, item, &rank);
+    }
+    Some(best)
 }
 
 /// Makes the next piece of a split, which begins at `rest` and has been opened where there are
