@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use memchr::memchr;
@@ -19,10 +20,14 @@ use super::watch::{Pace, Share, sort_by_time, take_shares, version_of, wrong_sha
 use crate::connector::{Split, SplitState, Watch};
 use crate::format::Compression;
 use crate::hash::hash_bytes;
+use crate::time::Instant;
 use crate::{Error, Result};
 
 /// How much of what was appended is looked at for the end of a line.
 const LOOK_BYTES: u64 = 64 << 10;
+/// How long a log that was rotated away stays as it is before its last line is taken without an end: whoever
+/// writes it may not know yet.
+const CLOSED_AFTER: Duration = Duration::from_secs(5);
 
 /// Finds what was appended to files, and files that are new.
 ///
@@ -55,6 +60,8 @@ struct Log {
     is_being_cut: bool,
     /// What it was when it was last looked at.
     version: Option<u32>,
+    /// Since when it is that, under a name that is not followed.
+    rotated: Option<Instant>,
 }
 
 /// What looking into a file shows.
@@ -77,7 +84,7 @@ impl Log {
         let position = Position::parse(value.get(1)?.as_str()?).ok()?;
         let identity = position.log.as_ref()?.identity.clone();
         let path = value.get(0)?.as_str()?.to_owned();
-        Some((identity, Self { path, position, is_being_cut: false, version: None }))
+        Some((identity, Self { path, position, is_being_cut: false, version: None, rotated: None }))
     }
 }
 
@@ -154,7 +161,7 @@ impl LogWatch {
         let path = file.location.to_string();
         if !matches!(seen, Seen::Lines) {
             if known.is_some() && !matches!(seen, Seen::Gone) {
-                let log = Log { path, position, is_being_cut: false, version };
+                let log = Log { path, position, is_being_cut: false, version, rotated: None };
                 self.lock().logs.insert(identity, log);
             }
             return Ok(None);
@@ -223,6 +230,17 @@ impl LogWatch {
         ))
     }
 
+    /// Returns the line without an end that is left of a rotated log, once that has been left alone.
+    fn last_line(&self, identity: &str, file: &ObjectMeta) -> Option<Split> {
+        let (now, mut state) = (self.pace.now(), self.lock());
+        let log = state.logs.get_mut(identity)?;
+        let is_closed = now.since(*log.rotated.get_or_insert(now)) >= CLOSED_AFTER;
+        (is_closed && !log.is_being_cut && log.position.byte < file.size).then(|| {
+            let rest = Position { until: Some(file.size), is_closed, ..log.position.clone() };
+            Split { id: log.path.clone(), position: rest.print() }
+        })
+    }
+
     /// Returns what was appended to the files that are not where they were, and forgets those that
     /// are gone.
     async fn appended_elsewhere(&self, seen: &BTreeSet<String>) -> Result<Vec<Split>> {
@@ -231,7 +249,8 @@ impl LogWatch {
         for (identity, log) in logs.into_iter().filter(|(identity, _)| !seen.contains(identity)) {
             let path = Path::from(log.path.as_str());
             if let Some(file) = self.place.find(&path, &identity).await? {
-                found.extend(self.appended(file).await?);
+                let appended = self.appended(file.clone()).await?;
+                found.extend(appended.or_else(|| self.last_line(&identity, &file)));
             } else if let Some(file) = self.place.head(&path).await? {
                 self.take_over(&identity, log, &file).await?;
             } else {
@@ -266,7 +285,13 @@ impl Watch for LogWatch {
             let Ok(position) = Position::parse(&split.position) else { continue };
             let Some(log) = &position.log else { continue };
             let identity = log.identity.clone();
-            let log = Log { path: split.id.clone(), position, is_being_cut: true, version: None };
+            let log = Log {
+                path: split.id.clone(),
+                position,
+                is_being_cut: true,
+                version: None,
+                rotated: None,
+            };
             state.logs.insert(identity, log);
         }
     }
@@ -279,7 +304,7 @@ impl Watch for LogWatch {
         let Ok(position) = Position::parse(position) else { return };
         let Some(LogId { identity, .. }) = &position.log else { return };
         if let Some(log) = self.lock().logs.get_mut(identity) {
-            log.position = Position { until: None, ..position };
+            log.position = Position { until: None, is_closed: false, ..position };
             log.is_being_cut = has_more;
         }
     }

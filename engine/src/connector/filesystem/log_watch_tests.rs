@@ -229,3 +229,16 @@ proptest! {
         prop_assert_eq!(followed.rows, lines);
     }
 }
+
+#[tokio::test]
+async fn the_last_line_of_a_rotated_log_needs_no_end() {
+    let mut log = Followed::new("t/a.log");
+    log.append("one\nlast");
+    log.read().await.unwrap();
+    std::fs::rename(log.log("a.log"), log.log("a.log.1")).unwrap();
+    log.append("two\nhalf");
+    for _ in 0..20 {
+        log.read().await.unwrap();
+    }
+    assert_eq!(log.rows, ["one", "two", "last"]);
+}

@@ -33,7 +33,7 @@ impl FilePieces {
         let cut = match file.rows {
             Opened::Parquet(file) => Cut::Parquet(file),
             Opened::Text(layout, content) => {
-                let grows = position.log.is_some();
+                let grows = position.log.is_some() && !position.is_closed;
                 let pieces = TextPieces::new(content, layout.record_ends(), size, grows);
                 Cut::Text(layout, Box::new(pieces))
             }

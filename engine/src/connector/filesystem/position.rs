@@ -23,6 +23,8 @@ pub(super) struct Position {
     pub(super) file: Option<Version>,
     /// Which file it is where that grows.
     pub(super) log: Option<LogId>,
+    /// Whether it is taken to grow no more, so that its last line needs no end.
+    pub(super) is_closed: bool,
 }
 
 /// What tells a file that grows from another one, whatever their names.
@@ -68,18 +70,22 @@ impl Position {
             ended: value.get("ended").and_then(Value::as_bool).unwrap_or(false),
             file,
             log: value.get("log").and_then(LogId::of_json),
+            is_closed: value.get("closed").is_some(),
         })
     }
 
     /// Writes that form.
     pub(super) fn print(&self) -> String {
-        let Self { byte, lines, row, until, ended, file, log } = self;
+        let Self { byte, lines, row, until, ended, file, log, is_closed } = self;
         let file = file.as_ref().map(Version::to_json);
         let mut position = json!({
             "byte": byte, "lines": lines, "row": row, "until": until, "ended": ended, "file": file
         });
         if let Some(log) = log {
             position["log"] = log.to_json();
+        }
+        if *is_closed {
+            position["closed"] = true.into();
         }
         position.to_string()
     }
@@ -161,7 +167,16 @@ mod tests {
         for (file, until) in [(None, None), (Some(file), Some(4)), (Some(unnamed), None)] {
             let tail = Some(Tail::of(&[Bytes::from("x")]));
             let log = until.map(|_| LogId { identity: "i".to_owned(), tail });
-            let position = Position { byte: 1, lines: 2, row: 3, until, ended: true, file, log };
+            let position = Position {
+                byte: 1,
+                lines: 2,
+                row: 3,
+                until,
+                ended: true,
+                file,
+                is_closed: log.is_some(),
+                log,
+            };
             assert_eq!(Position::parse(&position.print()).unwrap(), position);
         }
         let old = Position { byte: 1, lines: 2, row: 3, ..Position::default() };

@@ -89,6 +89,10 @@ impl Pace {
         Self { clock, interval, last: Mutex::default() }
     }
 
+    pub(super) fn now(&self) -> Instant {
+        self.clock.instant()
+    }
+
     /// Waits for the next look and returns the time of day, unless the clock was set since the last one: then it does
     /// not tell how long ago anything was.
     pub(super) async fn next(&self) -> Option<TimestampMs> {
@@ -193,10 +197,15 @@ impl FolderWatch {
         let are_committed = !state.log.is_empty();
         for file in files {
             let name = hash_bytes(file.location.as_ref().as_bytes());
-            let known = state.shares.iter().find(|known| known.share.holds(name));
+            let known = state.shares.iter_mut().find(|known| known.share.holds(name));
             let Some(known) = known else { continue };
             let version = version_of(&file);
             let before = state.seen.get(&name);
+            // Under the name of one that had gone there may be another one.
+            let has_stayed = before.is_some() || !state.has_looked;
+            if !has_stayed && known.files.get(&name) != Some(&version) {
+                known.files.remove(&name);
+            }
             let known = known.files.get(&name);
             if known.is_some_and(|known| *known != version) {
                 return Err(self.changed(&file));
@@ -210,7 +219,10 @@ impl FolderWatch {
                 found.push(file);
             }
         }
-        state.forget(&seen);
+        // A directory without any may be a mount that is away.
+        if !seen.is_empty() {
+            state.forget(&seen);
+        }
         state.seen = seen;
         state.has_looked = true;
         Ok(found)
