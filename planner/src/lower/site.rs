@@ -19,6 +19,7 @@ use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
 use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, unaliased};
 use crate::visit::Rewrite;
+use crate::walk::is_subquery;
 
 /// One place of a plan that reads a table.
 #[derive(Debug, Clone)]
@@ -167,15 +168,6 @@ impl Site {
 }
 
 fn holds_subquery(expr: &Expr) -> bool {
-    let is_subquery = |expr: &Expr| {
-        matches!(
-            expr,
-            Expr::Exists(_)
-                | Expr::InSubquery(_)
-                | Expr::ScalarSubquery(_)
-                | Expr::SetComparison(_)
-        )
-    };
     expr.exists(|expr| Ok(is_subquery(expr))).unwrap_or(true)
 }
 
@@ -319,7 +311,7 @@ impl Used {
 }
 
 /// Narrows a table's columns to those that expressions use, structs to the fields used.
-pub(super) fn narrowed<'a>(
+pub(crate) fn narrowed<'a>(
     schema: &SchemaRef,
     exprs: impl IntoIterator<Item = &'a Expr>,
 ) -> Result<SchemaRef> {

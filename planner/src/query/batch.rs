@@ -23,7 +23,7 @@ use crate::analysis::{enforces, source_options};
 use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
 use crate::lower::{free_name, part_name, physical};
-use crate::rewrite::{self, batch_rules, guarded};
+use crate::rewrite::{self, batch_rules, guarded, leaves};
 use crate::settings::Settings;
 use crate::stream::{TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
@@ -45,7 +45,7 @@ impl BatchPlan {
     pub(super) fn of(plan: LogicalPlan, settings: &Settings) -> Result<Self> {
         // Guards come after DataFusion's rules, which would undo them.
         let optimized = guarded(with_names_of_parts(optimized(&plan)?)?)?;
-        let optimized = without_empty_relations(optimized)?;
+        let optimized = without_empty_relations(optimized)?.rewrite_up(leaves::of_node)?.data;
         let filtered = with_filters_at_sources(constants::hidden(optimized)?)?;
         let parallelism = settings.parallelism().unwrap_or(1);
         let query = Arc::new(BatchQuery { plan: with_sources(filtered)?, parallelism });

@@ -14,6 +14,7 @@ mod filters;
 mod grouping_sets;
 mod guards;
 mod keys;
+pub(crate) mod leaves;
 mod marks;
 mod simplify;
 mod top_n;
@@ -46,6 +47,7 @@ pub(crate) use self::simplify::Simplify;
 pub(crate) use self::top_n::first_rows;
 use crate::options::options;
 use crate::stream::{self, Results};
+use crate::visit::Rewrite;
 use crate::walk::walk;
 
 /// A rule of DataFusion's optimiser.
@@ -107,7 +109,8 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
             Ok(casts::of_expr(expr, schema))
         }],
     )?;
-    top_n::without_numbers(run(last_rules(), plan)?)
+    let plan = top_n::without_numbers(run(last_rules(), plan)?)?;
+    Ok(plan.rewrite_up(leaves::of_aggregate)?.data)
 }
 
 /// Applies rules of DataFusion's optimiser.
