@@ -140,7 +140,9 @@ impl Keeper {
         let segment = Segment::from_bytes(bytes.clone()).map_err(failed)?;
         // Where no block is whole, there is nothing to keep.
         let Some(node) = segment.node() else { return Ok(()) };
-        if let Some(place) = Archived::new(&node, self.node, first, 0) {
+        let Some(place) = Archived::new(&node, self.node, first, 0) else { return Ok(()) };
+        // What is there was written before the damage.
+        if segment.damaged_bytes == 0 || self.files.head(&place.path).await.is_err() {
             self.files.put(&place.path, bytes.into()).await?;
         }
         Ok(())

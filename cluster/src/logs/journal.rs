@@ -72,6 +72,25 @@ struct State {
     is_dirty: bool,
 }
 
+impl State {
+    /// Goes on with the segment that an earlier process had open.
+    fn take_up(&mut self, first: u64, path: &Path, segment: &Segment) -> io::Result<()> {
+        let length = fs::metadata(path)?.len();
+        if segment.damaged_bytes > segment.torn_bytes {
+            // It stays as it is, so that each search tells of it.
+            self.complete.insert(first, length);
+            return fs::rename(path, path.with_file_name(file_name(first, true)));
+        }
+        if segment.blocks.is_empty() {
+            return fs::remove_file(path);
+        }
+        let blocks = segment.blocks.iter().map(|stored| segment.block(stored));
+        self.open.extend(blocks.filter_map(|block| block.ok().flatten()));
+        let file = self.file.insert(OpenOptions::new().append(true).open(path)?);
+        file.set_len(length - segment.torn_bytes)
+    }
+}
+
 /// Returns the name of a segment: numbers begin with the time, in µs since 1970, so that no segment ever has
 /// that of another one.
 fn file_name(first: u64, is_complete: bool) -> String {
@@ -150,10 +169,7 @@ impl Journal {
             let Ok(segment) = Segment::open(&path) else { continue };
             end = segment.blocks.last().map_or(first, |last| last.stats.end());
             if !is_complete {
-                let blocks = segment.blocks.iter().map(|stored| segment.block(stored));
-                state.open.extend(blocks.filter_map(|block| block.ok().flatten()));
-                // What was being written when the process ended is passed over, whatever follows it.
-                state.file = Some(OpenOptions::new().append(true).open(&path)?);
+                state.take_up(first, &path, &segment)?;
             }
         }
         end = end.max(u64::try_from(now_us).unwrap_or(0));
@@ -397,6 +413,22 @@ mod tests {
     }
 
     #[test]
+    fn damage_to_the_open_segment_is_told_of() {
+        let directory = tempfile::tempdir().unwrap();
+        let journal = open(directory.path());
+        say(&journal, "a", START_US);
+        say(&journal, "b", START_US + 9);
+        let path = directory.path().join(file_name(START_US as u64, false));
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[segment::MAGIC.len() + 20] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        let journal = open(directory.path());
+        say(&journal, "c", START_US + 20);
+        let (lines, troubles) = found(&journal.parts(0));
+        assert_eq!((&*lines, troubles.len(), journal.begin()), ("b c", 1, START_US as u64));
+    }
+
+    #[test]
     fn lines_outlive_a_process_that_is_killed() {
         let directory = tempfile::tempdir().unwrap();
         let here = directory.path();
@@ -412,9 +444,7 @@ mod tests {
         let journal = open(here);
         say(&journal, "c", START_US + 20);
         assert_eq!(found(&journal.parts(0)), ("a b c".to_owned(), Vec::new()));
-        let (left, troubles) = found(&AtRest::open(here).unwrap().parts);
-        assert_eq!((&*left, troubles.len()), ("a b c", 1), "{troubles:?}");
-        assert!(troubles[0].starts_with("7 bytes of"), "{troubles:?}");
+        assert_eq!(found(&AtRest::open(here).unwrap().parts), ("a b c".to_owned(), Vec::new()));
         journal.complete(START_US + 30).unwrap();
         say(&journal, "d", START_US - 5);
         drop(journal);

@@ -189,8 +189,6 @@ impl Search {
         let mut outcome = Outcome::default();
         let segment = match part.open() {
             Ok(segment) => segment,
-            // It was removed meanwhile, for it was old.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return outcome,
             Err(error) => {
                 outcome.troubles.push(format!("cannot read {}: {error}", part.name()));
                 return outcome;

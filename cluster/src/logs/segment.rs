@@ -84,6 +84,12 @@ fn frame(bytes: &[u8], tag: [u8; 4]) -> Option<&[u8]> {
     is_whole.then_some(payload)
 }
 
+/// Tells whether bytes are fewer than the frame has that they begin.
+fn is_torn(bytes: &[u8]) -> bool {
+    let [_, length, ..] = bytes.as_chunks::<4>().0 else { return true };
+    bytes.len() < FRAME_HEAD + u32::from_le_bytes(*length) as usize
+}
+
 /// Where the bytes of a segment are.
 #[derive(Debug)]
 enum Source {
@@ -122,6 +128,8 @@ pub(crate) struct Segment {
     pub(super) blocks: Vec<Stored>,
     /// Bytes that belong to no block that is whole.
     pub(crate) damaged_bytes: u64,
+    /// Those of them that are a last frame which was not written to its end.
+    pub(super) torn_bytes: u64,
 }
 
 /// A block that need not have been read.
@@ -156,13 +164,13 @@ impl Segment {
     /// Makes one of a block that is in none yet.
     pub(super) fn of_block(block: Arc<Block>) -> Self {
         let stored = Stored { stats: block.stats, grams: None, place: Place::Here(block) };
-        Self { source: Source::Nowhere, blocks: vec![stored], damaged_bytes: 0 }
+        Self { source: Source::Nowhere, blocks: vec![stored], damaged_bytes: 0, torn_bytes: 0 }
     }
 
     fn read(source: Source) -> io::Result<Self> {
         let length = source.length()?;
         match Self::by_index(&source, length)? {
-            Some(blocks) => Ok(Self { source, blocks, damaged_bytes: 0 }),
+            Some(blocks) => Ok(Self { source, blocks, damaged_bytes: 0, torn_bytes: 0 }),
             None => Self::by_frames(source, length),
         }
     }
@@ -185,7 +193,7 @@ impl Segment {
     /// Finds all blocks that are whole.
     fn by_frames(source: Source, length: u64) -> io::Result<Self> {
         let bytes = source.read(0..length)?;
-        let (mut at, mut damaged_bytes) = (0, 0);
+        let (mut at, mut damaged_bytes, mut torn_bytes) = (0, 0, 0);
         let mut blocks = Vec::new();
         if bytes.starts_with(MAGIC) {
             at = MAGIC.len();
@@ -209,9 +217,12 @@ impl Segment {
             let next = (at + 1..bytes.len()).find(|at| bytes[*at..].starts_with(&BLOCK[..3]));
             let next = next.unwrap_or(bytes.len());
             damaged_bytes += (next - at) as u64;
+            if next == bytes.len() && is_torn(rest) {
+                torn_bytes = rest.len() as u64;
+            }
             at = next;
         }
-        Ok(Self { source, blocks, damaged_bytes })
+        Ok(Self { source, blocks, damaged_bytes, torn_bytes })
     }
 
     /// Returns the name that the node had at first.
