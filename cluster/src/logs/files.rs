@@ -1,7 +1,7 @@
 //! Follows the log files of other services on this machine.
 //!
 //! A file is known by its inode, so that one which is renamed goes on, and one that takes its name is another. One that
-//! has become shorter begins anew. These are the two ways of logrotate.
+//! has become shorter or has another beginning begins anew. These are the two ways of logrotate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
@@ -21,8 +21,6 @@ use crate::fs::write_atomically;
 
 /// Time between two looks for new lines.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// Time between two times that positions are kept.
-const KEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a file is read on that has no name any more: whoever writes it may not know yet.
 const NAMELESS_TIME: Duration = Duration::from_mins(5);
 /// Bytes by which a file is known again.
@@ -59,17 +57,17 @@ impl Follower {
         }
         let mut files = Files::new(patterns, directory);
         let follow = move |is_over: &AtomicBool| {
-            let mut kept = Instant::now();
+            let mut kept = None;
             while !is_over.load(Ordering::Acquire) {
-                // What was read a while ago has been written by now.
-                if kept.elapsed() >= KEEP_INTERVAL {
-                    files.keep();
-                    kept = Instant::now();
-                }
                 files.look(now_us, &queue);
+                // Lines come once more where the process is killed between these two writes.
+                let marks = Some(files.marks());
+                if marks != kept && queue.wait_until_written() {
+                    files.keep();
+                    kept = marks;
+                }
                 thread::park_timeout(LOOK_INTERVAL);
             }
-            files.keep();
         };
         Background::start("log files", follow).map(|thread| Self(Some(thread)))
     }
@@ -93,6 +91,7 @@ struct Files {
     /// Where earlier processes were; none if there were none.
     marks: Option<BTreeMap<Inode, Mark>>,
     open: BTreeMap<Inode, Followed>,
+    has_looked: bool,
     /// What has been said to be no file that can be followed.
     refused: BTreeSet<PathBuf>,
 }
@@ -108,11 +107,12 @@ impl Files {
             text.lines().filter_map(mark).collect()
         });
         let (open, refused) = (BTreeMap::new(), BTreeSet::new());
-        Self { patterns, directory: directory.to_owned(), marks, open, refused }
+        Self { patterns, directory: directory.to_owned(), marks, open, has_looked: false, refused }
     }
 
     /// Puts new lines into a queue while that has room.
     fn look(&mut self, now_us: fn() -> i64, queue: &Queue) {
+        self.follow_rotated();
         let mut named = BTreeSet::new();
         for (path, format) in self.patterns.iter().flat_map(found).collect::<Vec<_>>() {
             match fs::metadata(&path).and_then(|metadata| self.follow(&path, &metadata, format)) {
@@ -128,7 +128,11 @@ impl Files {
         }
         // What is there at first has been there before.
         self.marks.get_or_insert_default();
+        self.has_looked = true;
         self.open.retain(|inode, file| {
+            if file.nameless.is_none() && !named.contains(inode) {
+                tracing::info!(file = %file.path.display(), "a followed file was renamed or removed");
+            }
             let nameless = || file.nameless.unwrap_or_else(Instant::now);
             file.nameless = (!named.contains(inode)).then(nameless);
             file.nameless.is_none_or(|since| since.elapsed() < NAMELESS_TIME)
@@ -142,6 +146,27 @@ impl Files {
         }
     }
 
+    /// Opens the files that an earlier process read, whatever they are called in their directory by now.
+    fn follow_rotated(&mut self) {
+        let Some(marks) = self.marks.clone().filter(|_| !self.has_looked) else { return };
+        let beside = |files: &LogFiles| {
+            found(&LogFiles { pattern: files.pattern.with_file_name("*"), ..files.clone() })
+        };
+        for (path, format) in self.patterns.iter().flat_map(beside).collect::<Vec<_>>() {
+            if let Ok(metadata) = fs::metadata(&path)
+                && let Some(mark) = marks.get(&(metadata.dev(), metadata.ino()))
+                && metadata.is_file()
+                && mark.position > 0
+                && File::open(&path)
+                    .and_then(|file| beginning(&file, mark.position))
+                    .is_ok_and(|found| found == mark.beginning)
+            {
+                // Where it has its name still, a failure is told of in a moment.
+                let _ = self.follow(&path, &metadata, format);
+            }
+        }
+    }
+
     /// Opens a file unless it is open.
     fn follow(
         &mut self,
@@ -152,6 +177,7 @@ impl Files {
         let inode = (metadata.dev(), metadata.ino());
         if let Some(file) = self.open.get_mut(&inode) {
             path.clone_into(&mut file.path);
+            file.format = format;
             return Ok(inode);
         }
         if !metadata.is_file() {
@@ -168,6 +194,7 @@ impl Files {
         let path = path.to_owned();
         let followed = Followed {
             path,
+            beginning: beginning(&file, position)?,
             file,
             position,
             format,
@@ -181,13 +208,16 @@ impl Files {
 
     /// Keeps positions for the next process. Where that fails, some lines will come once more.
     fn keep(&self) {
+        let _ = write_atomically(&self.directory, MARKS, self.marks().as_bytes());
+    }
+
+    fn marks(&self) -> String {
         let mark = |((device, inode), file): (&Inode, &Followed)| {
             let position = file.position - file.line.waiting_bytes() as u64;
             let beginning = beginning(&file.file, position).ok()?;
             Some(format!("{device} {inode} {position} {beginning}\n"))
         };
-        let marks: Vec<_> = self.open.iter().filter_map(mark).collect();
-        let _ = write_atomically(&self.directory, MARKS, marks.concat().as_bytes());
+        self.open.iter().filter_map(mark).collect()
     }
 }
 
@@ -208,6 +238,8 @@ struct Followed {
     file: File,
     opened: Instant,
     position: u64,
+    /// As in a [`Mark`].
+    beginning: u32,
     format: LineFormat,
     line: LineBuffer,
     /// Since when it has no name that is looked for.
@@ -216,8 +248,9 @@ struct Followed {
 
 impl Followed {
     fn read(&mut self, now_us: fn() -> i64, queue: &Queue) -> io::Result<()> {
-        if self.file.metadata()?.len() < self.position {
-            (self.position, self.line) = (0, LineBuffer::default());
+        let is_shorter = self.file.metadata()?.len() < self.position;
+        if is_shorter || beginning(&self.file, self.position)? != self.beginning {
+            (self.position, self.beginning, self.line) = (0, 0, LineBuffer::default());
         }
         let mut bytes = vec![0; 64 << 10];
         while queue.has_room() {
@@ -225,10 +258,12 @@ impl Followed {
             if length == 0 {
                 break;
             }
+            let first = BEGINNING_BYTES.saturating_sub(self.position) as usize;
+            self.beginning = crc32c::crc32c_append(self.beginning, &bytes[..first.min(length)]);
             self.position += length as u64;
             let file = self.path.to_string_lossy();
             self.line.push(&bytes[..length], |line| {
-                queue.offer(self.format.record(line, &file, now_us()))
+                queue.offer(self.format.record(line, &file, now_us()));
             });
         }
         Ok(())
@@ -287,18 +322,22 @@ mod tests {
         fs::rename(&path, &renamed).unwrap();
         append(&renamed, "late\n");
         append(&path, "next\n");
-        let both = news(&mut files);
-        assert!(both == "late|next" || both == "next|late", "{both}");
+        assert_eq!(news(&mut files), "late|next");
         // By being emptied.
         File::create(&path).unwrap();
         append(&path, "x\n");
         assert_eq!(news(&mut files), "x");
+        fs::write(&path, "longer than before\n").unwrap();
+        assert_eq!(news(&mut files), "longer than before");
         append(&path, "half");
         assert_eq!(news(&mut files), "");
         files.keep();
         append(&path, " done\n");
+        // While nobody looks.
+        fs::rename(&path, &renamed).unwrap();
+        append(&path, "last\n");
         let mut files = start();
-        assert_eq!(news(&mut files), "half done");
+        assert_eq!(news(&mut files), "half done|last");
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
         assert_eq!(news(&mut files), "");
@@ -314,6 +353,9 @@ mod tests {
         append(&path, "\n2001 ERROR b\u{1}\n");
         let lines = news(&mut files);
         let (long, short) = lines.split_once('|').unwrap();
-        assert!(long.ends_with("bytes more)") && short == "2001 ERROR b\u{1}", "{short}");
+        assert!(
+            long.ends_with("a… (3080192 bytes more)") && short == "2001 ERROR b\u{1}",
+            "{short}"
+        );
     }
 }

@@ -1,5 +1,7 @@
 //! Cuts the bytes of another service's file into lines.
 
+use super::record::cut;
+
 /// Bytes of a line; the rest of a longer one is left out.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
@@ -7,29 +9,31 @@ const LINE_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct LineBuffer {
     line: Vec<u8>,
-    /// Whether what follows belongs to a line that is too long.
-    is_long: bool,
+    /// Its bytes that are left out.
+    more_bytes: usize,
 }
 
 impl LineBuffer {
     /// Takes bytes, and hands on each line that ends in them. What is not UTF-8 is replaced.
     pub(crate) fn push(&mut self, bytes: &[u8], mut take: impl FnMut(&str)) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let ends = piece.ends_with(b"\n");
-            if !self.is_long {
-                self.line.extend(piece);
-            }
-            let is_long = self.line.len() > LINE_BYTES_MAX;
-            if (ends && !self.is_long) || is_long {
-                take(String::from_utf8_lossy(&self.line).trim_end_matches(['\n', '\r']));
+            let text = piece.strip_suffix(b"\n").unwrap_or(piece);
+            let (kept, more) = text.split_at(text.len().min(LINE_BYTES_MAX - self.line.len()));
+            self.line.extend(kept);
+            self.more_bytes += more.len();
+            if text.len() < piece.len() {
+                let mut line = String::from_utf8_lossy(&self.line);
+                if self.more_bytes > 0 {
+                    cut(line.to_mut(), 0, std::mem::take(&mut self.more_bytes));
+                }
+                take(line.trim_end_matches('\r'));
                 self.line.clear();
             }
-            self.is_long = (self.is_long || is_long) && !ends;
         }
     }
 
     /// Returns how much waits for the end of its line.
     pub(crate) fn waiting_bytes(&self) -> usize {
-        self.line.len()
+        self.line.len() + self.more_bytes
     }
 }

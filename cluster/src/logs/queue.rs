@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, TryLockError, mpsc};
 use std::thread::Thread;
+use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -104,6 +105,17 @@ impl Queue {
         // The one that is under way may have passed them.
         self.next_round().await;
         self.next_round().await;
+    }
+
+    /// Holds this thread until what waits has been written, or the writer has not done so for a second.
+    pub(super) fn wait_until_written(&self) -> bool {
+        // The round that is under way may have passed it.
+        let written = *self.rounds.borrow() + 2;
+        (0..1000).any(|_| {
+            self.wake_writer();
+            std::thread::park_timeout(Duration::from_millis(1));
+            *self.rounds.borrow() >= written
+        })
     }
 
     async fn next_round(&self) {

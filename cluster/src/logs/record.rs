@@ -7,6 +7,8 @@ use super::number::{Reader, put};
 
 /// Bytes of a message or of a value; of what is longer the beginning is kept.
 const PART_BYTES_MAX: usize = 64 << 10;
+/// Room beyond that for saying so: what has been cut is not cut again on its way.
+const NOTE_BYTES: usize = 40;
 
 /// How grave a line is, the gravest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,14 +123,23 @@ pub(super) fn fields<'a>(
 
 /// Adds a part to a line, and says how much of it there was no room for.
 fn write(line: &mut String, text: fmt::Arguments<'_>) {
-    let mut room = Room { line, bytes: PART_BYTES_MAX, missing: 0 };
+    let start = line.len();
+    let mut room = Room { line, bytes: PART_BYTES_MAX + NOTE_BYTES, missing: 0 };
     // What can be said of a value that fails to be written has been written.
     let _ = room.write_fmt(text);
     let Room { line, missing, .. } = room;
     if missing > 0 {
-        // Writing into a string does not fail.
-        let _ = write!(line, "… ({missing} bytes more)");
+        cut(line, start, missing);
     }
+}
+
+/// Cuts the last part of a line, which begins at `start` and lacks some bytes already.
+pub(super) fn cut(line: &mut String, start: usize, missing: usize) {
+    let end = line.floor_char_boundary(start + PART_BYTES_MAX);
+    let missing = missing + line.len() - end;
+    line.truncate(end);
+    // Writing into a string does not fail.
+    let _ = write!(line, "… ({missing} bytes more)");
 }
 
 struct Room<'a> {
