@@ -2,6 +2,7 @@
 //!
 //! The stream's position is the number of each node's next line, so that every line comes once, whether its node or
 //! SDFS has it by then.
+//! Its watermark follows the looks and not the lines, which may be rare, or say any time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +25,9 @@ use crate::node::Context;
 
 /// Time between two looks for new lines.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long after its time a line may come: longer than it takes to find that a node is dead and to read its last
+/// lines elsewhere.
+const DELAY_MS: i64 = 10_000;
 /// Bytes of text after which a batch is full.
 const BATCH_BYTES: usize = 8 << 20;
 
@@ -38,7 +42,8 @@ pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Resul
     for (column, operator, value) in &scan.comparisons {
         narrow(&mut sources, column, *operator, value);
     }
-    let reader = Reader { node, sources, follows: scan.follows.is_some(), merge: None };
+    let reader =
+        Reader { node, sources, follows: scan.follows.is_some(), merge: None, looked_ms: None };
     stream::try_unfold(reader, Reader::next).boxed()
 }
 
@@ -71,23 +76,23 @@ struct Reader {
     follows: bool,
     /// What the look finds that is under way.
     merge: Option<Merge>,
+    /// When the last one began.
+    looked_ms: Option<i64>,
 }
 
 impl Reader {
     async fn next(mut self) -> Result<Option<(SystemRows, Self)>> {
-        loop {
-            let lines = self.lines().await?;
-            if !lines.is_empty() {
-                let rows = rows(&lines).map_err(|error| Error::compute("read the logs", error))?;
-                let position = self.follows.then(|| print_position(&self.sources.from));
-                return Ok(Some((SystemRows { rows, position }, self)));
-            }
+        let lines = self.lines().await?;
+        if lines.is_empty() {
             if !self.follows {
                 return Ok(None);
             }
             self.merge = None;
-            self.node.clock.sleep(LOOK_INTERVAL).await;
         }
+        let rows = rows(&lines).map_err(|error| Error::compute("read the logs", error))?;
+        let position = self.follows.then(|| print_position(&self.sources.from));
+        let watermark = self.looked_ms.filter(|_| lines.is_empty()).map(|looked| looked - DELAY_MS);
+        Ok(Some((SystemRows { rows, position, watermark }, self)))
     }
 
     /// Returns the next lines of a look; none at its end. A stream gets what is missing with a later one.
@@ -95,6 +100,10 @@ impl Reader {
         let merge = match &mut self.merge {
             Some(merge) => merge,
             none => {
+                if self.looked_ms.is_some() {
+                    self.node.clock.sleep(LOOK_INTERVAL).await;
+                }
+                self.looked_ms = Some(self.node.clock.now_ms());
                 let begun = self.sources.begin(&self.node.members.list()).await;
                 if let Some((node, trouble)) = begun.troubles.first().filter(|_| !self.follows) {
                     return Err(missing("logs", node, trouble));

@@ -190,6 +190,11 @@ pub trait SplitReader: Send {
     /// [`Split::position`].
     fn position(&self) -> String;
 
+    /// Returns the watermark after the rows that were returned, where the reader knows it better than they do.
+    fn watermark(&self) -> Option<TimestampMs> {
+        None
+    }
+
     /// Returns the number of malformed rows that were skipped since the split was opened.
     fn skipped_rows(&self) -> u64;
 

@@ -18,6 +18,7 @@ use super::{ConnectorContext, Read, Source, Split, SplitReader, TableOptions};
 use crate::graph::SourceSpec;
 use crate::held::held_bytes;
 use crate::storage::{Storage, SystemRows, SystemScan};
+use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// The options of the connector.
@@ -28,8 +29,7 @@ const BEGIN: &str = "";
 /// The position from then on, of a table that is not followed.
 const READ: &str = "read";
 
-/// Tells whether a filter compares a column with a constant. A table that is followed leaves out nothing: each
-/// row tells how far time is.
+/// Tells whether a filter compares a column with a constant. A table that is followed leaves out nothing.
 pub(super) fn enforces(table: &TableOptions, filter: &Expr) -> bool {
     use Operator::{Eq, Gt, GtEq, Lt, LtEq};
     let Expr::BinaryExpr(filter) = filter else { return false };
@@ -96,7 +96,13 @@ impl Source for SystemSource {
             follows: self.follows.then(|| split.position.clone()),
         });
         let (spec, position) = (self.spec.clone(), split.position.clone());
-        Ok(Box::new(SystemReader { rows, spec, position, held_bytes: 0 }))
+        Ok(Box::new(SystemReader {
+            rows,
+            spec,
+            position,
+            watermark: TimestampMs::MIN,
+            held_bytes: 0,
+        }))
     }
 }
 
@@ -104,6 +110,7 @@ struct SystemReader {
     rows: BoxStream<'static, Result<SystemRows>>,
     spec: SourceSpec,
     position: String,
+    watermark: TimestampMs,
     held_bytes: usize,
 }
 
@@ -112,6 +119,7 @@ impl SplitReader for SystemReader {
     async fn read(&mut self) -> Result<Read> {
         let Some(next) = self.rows.next().await.transpose()? else { return Ok(Read::End) };
         self.position = next.position.unwrap_or_else(|| READ.to_owned());
+        self.watermark = next.watermark.unwrap_or(self.watermark);
         self.held_bytes = held_bytes(&next.rows);
         let mut rows = chosen(&next.rows, &self.spec.table_schema)?;
         for filter in &self.spec.filters {
@@ -123,6 +131,10 @@ impl SplitReader for SystemReader {
 
     fn position(&self) -> String {
         self.position.clone()
+    }
+
+    fn watermark(&self) -> Option<TimestampMs> {
+        Some(self.watermark)
     }
 
     fn skipped_rows(&self) -> u64 {
@@ -174,7 +186,7 @@ mod tests {
             let numbers: ArrayRef = Arc::new(Int32Array::from(vec![1, 2]));
             let names: ArrayRef = Arc::new(StringArray::from(vec!["one", "two"]));
             let rows = RecordBatch::try_from_iter([("name", names), ("n", numbers)]).unwrap();
-            stream::iter([Ok(SystemRows { rows, position: None })]).boxed()
+            stream::iter([Ok(SystemRows { rows, position: None, watermark: None })]).boxed()
         }
     }
 

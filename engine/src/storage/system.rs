@@ -8,6 +8,7 @@ use datafusion::logical_expr::Operator;
 use futures::stream::BoxStream;
 
 use crate::Result;
+use crate::time::TimestampMs;
 
 /// Tables that are in no file, such as the lines that have been logged.
 pub trait SystemTables: Debug + Send + Sync {
@@ -34,4 +35,6 @@ pub struct SystemRows {
     pub rows: RecordBatch,
     /// The position behind them, where the table is followed.
     pub position: Option<String>,
+    /// The time up to which all rows have come, where it is followed and that is known.
+    pub watermark: Option<TimestampMs>,
 }

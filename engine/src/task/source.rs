@@ -429,7 +429,9 @@ impl SourceDriver {
         self.prepare.push(0, Batch::insert(rows), now, &mut self.prepared)?;
         let batch = self.prepared.pop();
         let split = &mut self.splits[index];
-        if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
+        if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
+            split.state.watermark = split.state.watermark.max(known);
+        } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
             let watermark = batch_watermark(spec, batch.rows())?;
             split.state.watermark = split.state.watermark.max(watermark);
             if let (Some(pool), Some(key)) = (&self.pool, split.piece_of) {

@@ -81,7 +81,7 @@ pub(crate) fn system_tables() -> &'static Catalog {
 /// Returns the logs as a stream that never ends, if that is the table.
 pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> {
     (table.name == LOGS && table.connector == "system").then(|| {
-        // Longer than it takes to find that a node is dead and to read its last lines elsewhere.
+        // Its reader tells the watermark, which is so far behind the clock.
         let watermark = Some(delayed(IntervalMonthDayNano::new(0, 0, 10_000_000_000)));
         let mut table = TableDefinition { watermark, ..table.clone() };
         table.options.insert("follow".to_owned(), "true".to_owned());
