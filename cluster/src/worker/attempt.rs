@@ -321,9 +321,13 @@ impl Attempt {
 
 /// Runs a task and passes on what it says. A panic is its failure and nobody else's.
 async fn run_task(id: TaskId, task: Task, news: mpsc::UnboundedSender<News>) {
+    tracing::debug!("task starts");
     let (sender, mut events) = mpsc::unbounded_channel();
     let forward = async {
         while let Some(event) = events.recv().await {
+            if let TaskEvent::Failed(error) = &event {
+                tracing::info!(%error, "task failed");
+            }
             // Without a reporter the attempt is over.
             let _ = news.send(News::Task(id, event));
         }

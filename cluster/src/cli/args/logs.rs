@@ -19,9 +19,9 @@ Examples:
   rainstorm logs --grep 'checkpoint.*failed' -C 3
   rainstorm logs --node worker-1 --since '2001-02-03 04:05' --until '2001-02-03 05:00'
   rainstorm logs import /var/log/auth.log --format syslog
-Each node searches its own log, and times are in UTC. What nodes had logged that are gone is in the cluster's
-files, but for the last second. Where lines may be missing, standard error says of which nodes, and the exit
-status is 2.";
+Each node searches its own log, and times are in UTC. What nodes had logged
+that are gone is in the cluster's files, but for the last second. Where lines
+may be missing, standard error says of which nodes, and the exit status is 2.";
 
 /// How lines are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]

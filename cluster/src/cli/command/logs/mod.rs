@@ -43,6 +43,9 @@ pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
     let now_us = SystemClock::now_us();
     let request = request(arguments, now_us)?;
     check(&request).map_err(|error| CliError::new(format!("bad --grep: {error}")))?;
+    if request.since_us.zip(request.until_us).is_some_and(|(since, until)| since > until) {
+        return Err(CliError::new("--since is later than --until"));
+    }
     let mut operation = context.interrupt.begin();
     let mut screen = Screen::new(arguments, &request);
     let work = async {
@@ -56,6 +59,10 @@ pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
     match shown {
         Err(CliError::Interrupted) if arguments.follow => Ok(()),
         Ok(()) if screen.is_incomplete => Err(CliError::Incomplete),
+        Ok(()) if screen.is_first && !screen.counts => {
+            complain("note: there are no such lines\n");
+            Ok(())
+        }
         shown => shown,
     }
 }
