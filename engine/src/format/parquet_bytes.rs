@@ -20,7 +20,7 @@ const FOOTER_BYTES: usize = 64 << 10;
 /// The ranges of bytes that are asked for together: the wanted columns of a row group.
 pub(super) type Request = Vec<Range<u64>>;
 
-type Fetch = AbortOnDropHandle<object_store::Result<Vec<Bytes>>>;
+type Fetch = AbortOnDropHandle<Result<Vec<Bytes>>>;
 
 /// Reads ranges of a file's bytes. Clones share what is read ahead.
 #[derive(Clone)]
@@ -56,16 +56,6 @@ impl ParquetBytes {
         self.expected.iter().skip(1).map(bytes).max().unwrap_or(0) as usize
     }
 
-    /// Fails where what has been fetched may be of another file than the footer was.
-    async fn check_version(&self) -> Result<()> {
-        if self.meta.e_tag.is_none()
-            || self.store.head(&self.meta.location).await?.e_tag == self.meta.e_tag
-        {
-            return Ok(());
-        }
-        Err(ParquetError::External("it was replaced while it was read".into()))
-    }
-
     /// Begins with the request after this one, and returns this one's fetch if that has begun.
     fn advance(&self, request: &Request) -> Option<Fetch> {
         let place = self.expected.iter().position(|expected| expected == request)?;
@@ -73,13 +63,26 @@ impl ParquetBytes {
         if ahead.last <= place {
             ahead.last = place + 1;
             if let Some(next) = self.expected.get(place + 1).cloned() {
-                let (store, path) = (Arc::clone(&self.store), self.meta.location.clone());
-                let fetch = tokio::spawn(async move { store.get_ranges(&path, &next).await });
+                let (store, file) = (Arc::clone(&self.store), self.meta.clone());
+                let fetch = tokio::spawn(async move { fetched(&*store, &file, &next).await });
                 ahead.fetches.insert(place + 1, AbortOnDropHandle::new(fetch));
             }
         }
         ahead.fetches.remove(&place)
     }
+}
+
+/// Fetches bytes of a file, and fails where they may be of another one under its name.
+async fn fetched(
+    store: &dyn ObjectStore,
+    file: &ObjectMeta,
+    ranges: &Request,
+) -> Result<Vec<Bytes>> {
+    let bytes = store.get_ranges(&file.location, ranges).await;
+    if file.e_tag.is_some() && store.head(&file.location).await?.e_tag != file.e_tag {
+        return Err(ParquetError::External("it was replaced while it was read".into()));
+    }
+    Ok(bytes?)
 }
 
 impl AsyncFileReader for ParquetBytes {
@@ -89,12 +92,10 @@ impl AsyncFileReader for ParquetBytes {
 
     fn get_byte_ranges(&mut self, ranges: Request) -> BoxFuture<'_, Result<Vec<Bytes>>> {
         let fetch = async move {
-            let fetched = match self.advance(&ranges) {
+            match self.advance(&ranges) {
                 Some(fetch) => fetch.await.map_err(|error| ParquetError::External(error.into()))?,
-                None => self.store.get_ranges(&self.meta.location, &ranges).await,
-            };
-            self.check_version().await?;
-            Ok(fetched?)
+                None => fetched(&*self.store, &self.meta, &ranges).await,
+            }
         };
         fetch.boxed()
     }

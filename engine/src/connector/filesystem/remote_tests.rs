@@ -38,8 +38,8 @@ async fn check(format: &str, file: Vec<u8>, after: usize, other: Vec<u8>) -> (us
 }
 
 #[tokio::test]
-async fn the_next_row_group_is_fetched_while_one_is_decoded() {
-    let (rows, error) = check("parquet", numbers(400, 100), 100, Vec::new()).await;
+async fn a_row_group_is_fetched_ahead_and_never_of_a_file_that_replaces_it() {
+    let (rows, error) = check("parquet", numbers(400, 100), 100, numbers(400, 100)).await;
     assert_eq!((rows, &*error), (200, "read 'sdfs:///t'"));
 }
 

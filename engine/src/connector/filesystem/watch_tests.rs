@@ -154,3 +154,16 @@ async fn a_clock_that_is_set_makes_no_file_complete() {
     assert_eq!(look().await, 0, "it may still be written");
     assert_eq!(look().await, 1);
 }
+
+#[tokio::test]
+async fn a_directory_that_was_away_is_not_read_again() {
+    let watched =
+        Watched::new(Files::new(&[("t/a", b"1\n"), ("t/b", b"1\n")]), LATER, unknown(false));
+    assert_eq!(watched.look().await, ["a", "b"]);
+    let away = watched.files.directory.path().join("away");
+    std::fs::rename(watched.path(""), &away).unwrap();
+    assert!(watched.look().await.is_empty() && watched.look().await.is_empty());
+    std::fs::rename(away, watched.path("")).unwrap();
+    watched.write("b", "22\n");
+    assert_eq!(watched.look().await, ["b"]);
+}
