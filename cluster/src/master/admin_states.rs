@@ -134,7 +134,7 @@ mod tests {
         ["drained", "maintained", "works"].into_iter().for_each(join);
         let first = master(&members, &files).await;
         assert_eq!(first.drain(&WorkerId::new("drained")).await, Vec::<String>::new());
-        let until = first.node.clock.instant() + Duration::from_secs(3600);
+        let until = first.node.clock.instant() + Duration::from_hours(1);
         first.workers.maintain(WorkerId::new("maintained"), until);
         first.keep_admin_states().await;
         let next = master(&members, &files).await;

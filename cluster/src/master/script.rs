@@ -79,6 +79,7 @@ async fn run(
 }
 
 /// One run of a script.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct ScriptRun {
     pub(super) shared: Arc<Shared>,
     pub(super) name: String,

@@ -35,7 +35,7 @@ pub struct LogConfig {
 
 impl Default for LogConfig {
     fn default() -> Self {
-        let Config { kept_time, kept_bytes, .. } = Config::default();
+        let Config { kept_bytes, kept_time, .. } = Config::default();
         Self { files: Vec::new(), kept_time, kept_bytes }
     }
 }

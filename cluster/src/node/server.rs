@@ -109,15 +109,12 @@ pub(super) fn serve(
     Ok(tokio::spawn(async move {
         let metrics = metrics.map(|listener| tokio::spawn(http::serve(parts, listener)));
         let _metrics = metrics.map(AbortOnDropHandle::new);
-        let served = match key {
-            Some(key) => {
-                let connections = accept::sealed(listener, key, refusals);
-                server.serve_with_incoming_shutdown(connections, stopped).await
-            }
-            None => {
-                let connections = accept::open(listener, refusals);
-                server.serve_with_incoming_shutdown(connections, stopped).await
-            }
+        let served = if let Some(key) = key {
+            let connections = accept::sealed(listener, key, refusals);
+            server.serve_with_incoming_shutdown(connections, stopped).await
+        } else {
+            let connections = accept::open(listener, refusals);
+            server.serve_with_incoming_shutdown(connections, stopped).await
         };
         if let Err(error) = served {
             tracing::error!(error = %error, "the node's server ended");

@@ -62,6 +62,8 @@ async fn logs_of_all_nodes_are_searched_and_followed_at_once() {
     let last = ["logs", "-n", "1", "--job", "spread", "--grep", "state=", "--fields", "state,x"];
     let last = run(here, &last).await;
     assert_eq!(last.stdout, "cancelled \n", "{}", last.stderr);
+    let of_tasks = ["--operator", "source", "--fields", "job_id,subtask"];
+    logs(here, &of_tasks, |stdout| stdout.contains("spread 0\n")).await;
 }
 
 #[tokio::test]

@@ -71,7 +71,8 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     let (mut other, address_of_other) = serving(here, &other).await;
     let strays = ["worker", "--name", "stray", "--data", "stray", "--join"];
     let (mut stray, _) = serving(here, &[&strays[..], &[&address_of_other]].concat()).await;
-    (stray.kill().await.unwrap(), other.kill().await.unwrap());
+    stray.kill().await.unwrap();
+    other.kill().await.unwrap();
     let ran = run(here, &[&strays[..], &[&by]].concat()).await;
     assert!(ran.stderr.contains("is a node of cluster"), "{}", ran.stderr);
     refused(here, &[], &["stray", "127.0.0.1", "is a node of cluster"]).await;

@@ -56,7 +56,7 @@ impl Lowering<'_> {
         let port = Port { from: nodes, distribution };
         match table.lines() {
             Some(lines) => {
-                self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism)
+                self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism);
             }
             None => self.add_sink(spec, port, parallelism),
         }

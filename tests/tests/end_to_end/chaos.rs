@@ -68,6 +68,7 @@ async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
     })
 }
 
+#[expect(clippy::print_stdout, reason = "a long run reports its figures")]
 async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
     let events = (faults + 2) * EVENTS_PER_FAULT;
     let calm = Place::new();
@@ -105,7 +106,9 @@ async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
 /// Returns the first of the rows that are not among others as often.
 fn without(rows: &[String], others: &[String]) -> Vec<String> {
     let mut rest = BTreeMap::<&str, usize>::new();
-    others.iter().for_each(|other| *rest.entry(other).or_default() += 1);
+    for other in others {
+        *rest.entry(other).or_default() += 1;
+    }
     let is_missing = |row: &&String| match rest.get_mut(row.as_str()) {
         Some(times @ 1..) => {
             *times -= 1;

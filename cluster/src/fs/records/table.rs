@@ -280,10 +280,10 @@ mod tests {
 
     #[test]
     fn a_leader_whose_clock_is_set_makes_nobody_forget_a_request() {
+        const HOURS: i64 = 6 * 60 * 60 * 1000;
         let table = table(&["a"]);
         let delete = Request::new(Operation::Delete { path: "a".into() });
         let at = |now_ms, request: &Request| Command { now_ms, requests: vec![request.clone()] };
-        const HOURS: i64 = 6 * 60 * 60 * 1000;
         table.apply(at(HOURS, &delete));
         let record = empty_record();
         let put = Operation::Put { path: "a".into(), record, condition: Condition::Always };

@@ -1,7 +1,6 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::DataType;
-use datafusion::functions_aggregate::array_agg::array_agg_udaf;
 use datafusion::functions_aggregate::average::avg_udaf;
 use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::functions_aggregate::first_last::{first_value_udaf, last_value_udaf};
@@ -13,8 +12,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column as Reference, lit};
 use proptest::prelude::*;
 
-use super::super::build;
-use super::super::testing::{Harness, call, context, oracle, schema, table};
+use super::super::testing::{Harness, call, oracle, schema, table};
 use super::*;
 use crate::OperatorId;
 use crate::graph::{AggregateCall, OperatorSpec};
