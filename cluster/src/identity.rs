@@ -8,9 +8,12 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use crate::fs::{Disk, DiskRef, RealDisk};
 
 /// Where a master has the cluster's files, in its directory.
 pub(crate) const FILES_DIRECTORY: &str = "sdfs";
@@ -125,6 +128,7 @@ pub struct DataDirectory {
     path: PathBuf,
     identity: Identity,
     lock: File,
+    disk: RealDisk,
 }
 
 impl DataDirectory {
@@ -133,7 +137,11 @@ impl DataDirectory {
     /// # Errors
     /// `InUse` where another process holds it, `Damaged`, `Io`.
     pub fn open(path: &Path) -> Result<Self, IdentityError> {
-        fs::create_dir_all(path).map_err(failed("create data directory", path))?;
+        let disk = RealDisk::default();
+        if !path.is_dir() {
+            <dyn Disk>::create_directories(&disk, path)
+                .map_err(failed("create data directory", path))?;
+        }
         let mut lock = Self::lock(path)?;
         write_owner(&mut lock, None).map_err(failed("write lock file in", path))?;
         let mut identity = match read_identity(&path.join(IDENTITY_FILE))? {
@@ -142,7 +150,7 @@ impl DataDirectory {
         };
         identity.boot += 1;
         write_identity(path, &identity).map_err(failed("write identity in", path))?;
-        Ok(Self { path: path.to_owned(), identity, lock })
+        Ok(Self { path: path.to_owned(), identity, lock, disk })
     }
 
     /// Opens a directory for its files alone, which is no boot of the node and, where there is one
@@ -159,7 +167,8 @@ impl DataDirectory {
         let _ = write_owner(&mut lock, None);
         let identity = read_identity(&path.join(IDENTITY_FILE))?;
         let missing = || failed("read identity in", path)(io::ErrorKind::NotFound.into());
-        Ok(Self { path: path.to_owned(), identity: identity.ok_or_else(missing)?, lock })
+        let identity = identity.ok_or_else(missing)?;
+        Ok(Self { path: path.to_owned(), identity, lock, disk: RealDisk::default() })
     }
 
     /// Tells who holds a directory; `None` where nobody does.
@@ -220,6 +229,11 @@ impl DataDirectory {
         self.path.join(FILES_DIRECTORY)
     }
 
+    /// Returns the disk for the node's files, which changes nothing once the directory is released.
+    pub(crate) fn disk(&self) -> DiskRef {
+        Arc::new(self.disk.clone())
+    }
+
     /// Returns where it is kept which other masters there are.
     #[must_use]
     pub fn contacts(&self) -> Contacts {
@@ -275,6 +289,7 @@ impl Contacts {
 
 impl Drop for DataDirectory {
     fn drop(&mut self) {
+        self.disk.close();
         // Only tidiness: what counts is the lock, which goes with the file handle.
         let _ = self.lock.set_len(0);
     }
@@ -391,6 +406,18 @@ mod tests {
         drop(held);
         assert_eq!(DataDirectory::owner(directory.path()).unwrap(), None);
         DataDirectory::open(directory.path()).unwrap();
+    }
+
+    #[test]
+    fn nobody_writes_into_a_directory_that_was_released() {
+        let directory = tempfile::tempdir().unwrap();
+        let data = DataDirectory::open(directory.path()).unwrap();
+        let (disk, path) = (data.disk(), directory.path().join("file"));
+        let mut file = disk.create(&path).unwrap();
+        file.write_all(b"held").unwrap();
+        drop(data);
+        assert!(file.write_all(b"released").is_err() && disk.remove(&path).is_err());
+        assert_eq!(fs::read(path).unwrap(), b"held");
     }
 
     #[test]

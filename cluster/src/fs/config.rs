@@ -6,8 +6,9 @@ use std::sync::Arc;
 use rainstorm_engine::time::ClockRef;
 use uuid::Uuid;
 
-use super::disk::{DiskSpace, RealDiskSpace};
+use super::disk::{DiskRef, RealDisk};
 use crate::dial::Caller;
+use crate::identity::DataDirectory;
 use crate::membership::MembershipRef;
 
 /// How a node keeps its files.
@@ -28,8 +29,8 @@ pub struct Config {
     pub masters: Option<Masters>,
     /// Gives files their time.
     pub clock: ClockRef,
-    /// Tells how full the disk is.
-    pub disk: Arc<dyn DiskSpace>,
+    /// What the directory lies on.
+    pub(crate) disk: DiskRef,
 }
 
 /// The masters of a cluster, which keep its files together.
@@ -55,8 +56,13 @@ impl Config {
             snapshot_after_bytes: 64 << 20,
             masters: None,
             clock,
-            disk: Arc::new(RealDiskSpace),
+            disk: Arc::new(RealDisk::default()),
         }
+    }
+
+    /// Makes the default configuration for the files of a data directory. They are changed only while that is held.
+    pub(crate) fn of(data: &DataDirectory, clock: ClockRef) -> Self {
+        Self { disk: data.disk(), ..Self::new(data.files_path(), data.identity().node_id, clock) }
     }
 }
 

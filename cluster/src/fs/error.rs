@@ -69,11 +69,11 @@ pub enum FsError {
         #[source]
         source: Arc<io::Error>,
     },
-    /// The log could not be synced. What it holds is unknown until it is opened again, so no more
+    /// The disk could not be synced. What it holds is unknown until it is opened again, so no more
     /// writes are taken; reads go on.
-    #[error("file store takes no more writes since its log failed: {reason}")]
+    #[error("file store takes no more writes: {reason}")]
     Failed {
-        /// The failure of the log.
+        /// What has failed.
         reason: String,
     },
     /// Another master decides, or none for now. Nothing was changed; the caller asks again, or another one.

@@ -27,6 +27,8 @@ mod server;
 mod upload;
 
 #[cfg(test)]
+mod disk_tests;
+#[cfg(test)]
 mod model_tests;
 
 pub(crate) use chunks::chunk::ChunkId;
@@ -37,12 +39,11 @@ pub use client::remote::RemoteStore;
 pub(crate) use client::routed::RoutedStore;
 pub use client::store::SdfsStore;
 pub use config::{Config, FileInfo, Masters};
-pub use disk::{DiskSpace, RealDiskSpace, Space};
 pub use error::{FsError, FsErrorKind};
 pub use log::replica::Lead;
 pub(crate) use masters::MastersServer;
 pub use sdfs::Sdfs;
 pub use server::FilesServer;
 
-pub(crate) use disk::write_atomically;
+pub(crate) use disk::{Disk, DiskRef, RealDisk, write_atomically};
 pub(crate) use records::record::INLINE_BYTES;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -17,11 +16,10 @@ use rainstorm_proto::files as proto;
 use tempfile::TempDir;
 
 use super::chunks::chunk::CHUNK_BYTES;
-use super::disk::{DiskSpace, Space};
-use super::{Config, FilesServer, FsError, RemoteStore, Sdfs, SdfsStore};
+use super::{Config, FilesServer, RemoteStore, Sdfs, SdfsStore};
 use crate::dial::Caller;
 
-fn config(directory: &std::path::Path) -> Config {
+pub(super) fn config(directory: &std::path::Path) -> Config {
     let clock = Arc::new(SimulatedClock::new(1_700_000_000_000));
     let mut config = Config::new(directory.to_owned(), uuid::Uuid::from_u128(1), clock);
     config.snapshot_after_bytes = 4096;
@@ -33,17 +31,17 @@ async fn open(directory: &TempDir) -> Sdfs {
 }
 
 /// Serves the files on a free port until the returned task is aborted.
-async fn serve(fs: Sdfs) -> RemoteStore {
+pub(super) async fn serve(fs: Sdfs) -> RemoteStore {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let service = proto::files_server::FilesServer::new(FilesServer::new(fs));
-    let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
+    let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
     let server = tonic::transport::Server::builder().add_service(service);
     tokio::spawn(server.serve_with_incoming(incoming));
     RemoteStore::connect(&address, &Caller::default()).unwrap()
 }
 
-fn content(seed: u8, size: usize) -> Bytes {
+pub(super) fn content(seed: u8, size: usize) -> Bytes {
     (0..size).map(|at| (at / 3) as u8 ^ seed).collect()
 }
 
@@ -403,41 +401,6 @@ async fn a_damaged_chunk_fails_the_read_and_no_other() {
     let error = store.get(&path).await.unwrap().bytes().await.unwrap_err().to_string();
     assert!(error.contains("is damaged"), "{error}");
     store.get(&Path::from("other")).await.unwrap().bytes().await.unwrap();
-}
-
-#[derive(Debug)]
-struct SmallDisk(AtomicU64);
-
-impl DiskSpace for SmallDisk {
-    fn space(&self, _: &std::path::Path) -> std::io::Result<Space> {
-        Ok(Space { available_bytes: self.0.load(Ordering::Relaxed), total_bytes: 1_000_000 })
-    }
-}
-
-#[tokio::test]
-async fn a_full_disk_refuses_writes_before_the_first_byte_and_goes_on_otherwise() {
-    let directory = tempfile::tempdir().unwrap();
-    let disk = Arc::new(SmallDisk(AtomicU64::new(500_000)));
-    let mut config = config(directory.path());
-    config.disk = Arc::<SmallDisk>::clone(&disk);
-    let fs = Sdfs::open(config).await.unwrap();
-    let remote = serve(fs.clone()).await;
-    let store = SdfsStore::new(fs);
-    let path = Path::from("file");
-    store.put(&path, content(1, 100_000).into()).await.unwrap();
-    disk.0.store(100_000, Ordering::Relaxed);
-    let error = store.put(&Path::from("more"), content(2, 60_000).into()).await.unwrap_err();
-    let Error::Generic { source, .. } = &error else { panic!("{error}") };
-    let typed = source.downcast_ref::<FsError>().unwrap();
-    assert!(matches!(typed, FsError::Full { reserved_bytes: 50_000, .. }), "{typed}");
-    assert_eq!(num_chunks(&directory), 1);
-    let error = remote.put(&Path::from("more"), content(2, 60_000).into()).await.unwrap_err();
-    assert!(error.to_string().contains("disk is full"), "{error}");
-    store.put(&Path::from("small"), content(2, 40_000).into()).await.unwrap();
-    disk.0.store(0, Ordering::Relaxed);
-    assert!(store.put(&Path::from("tiny"), "x".into()).await.is_err());
-    store.get(&path).await.unwrap().bytes().await.unwrap();
-    store.delete(&path).await.unwrap();
 }
 
 #[tokio::test]

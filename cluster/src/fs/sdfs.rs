@@ -19,7 +19,6 @@ use super::chunks::holders::Chunks;
 use super::chunks::references::{Pins, References};
 use super::chunks::tidy::Catalogue;
 use super::config::{Config, FileInfo, Masters};
-use super::disk::check_space;
 use super::error::{FsError, Result};
 use super::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
 use super::masters::{Lines, Network, Remote};
@@ -84,6 +83,7 @@ impl Sdfs {
             let references = Arc::new(References::default());
             let founds = config.masters.as_ref().is_none_or(|masters| masters.founds);
             let replica = replica::Config {
+                disk: Arc::clone(&config.disk),
                 directory: &config.directory,
                 snapshot_after_bytes: config.snapshot_after_bytes,
                 node: config.node,
@@ -296,7 +296,7 @@ impl Sdfs {
     pub(crate) async fn check_space(&self, needed_bytes: u64) -> Result<()> {
         let Config { disk, directory, .. } = &self.inner.config;
         let (disk, directory) = (Arc::clone(disk), directory.clone());
-        let check = move || check_space(disk.as_ref(), &directory, needed_bytes);
+        let check = move || disk.check_space(&directory, needed_bytes);
         blocking(&self.inner.runtime, check).await
     }
 

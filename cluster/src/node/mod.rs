@@ -181,7 +181,7 @@ impl Node {
         let leader = Route::to_leader(Arc::clone(&members), caller.clone(), &first);
         let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
         let masters = fs::Masters { members: members.clone(), caller: caller.clone(), founds };
-        let files = fs::Config::new(data.files_path(), identity.node_id, clock.clone());
+        let files = fs::Config::of(&data, clock.clone());
         let files = fs::Config { masters: Some(masters), ..files };
         let (files, chunks, tidying) = open_files(config.master, files, &leader).await?;
         let context = Context {

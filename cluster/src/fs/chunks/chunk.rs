@@ -3,17 +3,17 @@
 //! `chunks/ab/cdef…` holds the chunk whose hash is `abcdef…`: a header of 16 bytes, then the
 //! bytes. The name proves the content, so a chunk is verified whenever it leaves the disk.
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
 use super::cache::ByteCache;
-use crate::fs::disk::{create_directory, sync_directory};
+use crate::fs::disk::{DiskRef, directory_of};
 use crate::fs::error::{FsError, Result};
 use crate::ring::inventory::{Held, Inventory};
 use crate::ring::keys::{Key, key_of};
@@ -76,34 +76,41 @@ impl fmt::Debug for ChunkId {
 /// The chunks of a node. All calls block on the disk but where they say otherwise.
 #[derive(Debug)]
 pub(crate) struct ChunkStore {
+    disk: DiskRef,
     chunks: PathBuf,
     incoming: PathBuf,
     /// Numbers writes.
     next: AtomicU64,
     cache: Mutex<ByteCache<ChunkId>>,
     held: Mutex<Inventory>,
-    /// Whether nothing is removed any more; locked while something is.
+    /// Whether nothing is removed any more; locked while something is. Readers never take it.
     closed: Mutex<bool>,
+    /// The directories of chunks whose own names are known to be durable.
+    groups: Mutex<BTreeSet<PathBuf>>,
+    /// Why nothing is stored any more.
+    failed: OnceLock<FsError>,
 }
 
 impl ChunkStore {
     /// Opens the chunks below a directory and removes what an earlier process did not finish.
-    pub(crate) fn open(directory: &Path, cache_bytes: usize) -> Result<Self> {
+    pub(crate) fn open(disk: DiskRef, directory: &Path, cache_bytes: usize) -> Result<Self> {
         let store = Self {
+            disk,
             chunks: directory.join("chunks"),
             incoming: directory.join("incoming"),
             next: AtomicU64::new(1),
             cache: Mutex::new(ByteCache::new(cache_bytes)),
             held: Mutex::default(),
             closed: Mutex::new(false),
+            groups: Mutex::default(),
+            failed: OnceLock::new(),
         };
         let prepare = || {
-            create_directory(&store.chunks)?;
-            create_directory(&store.incoming)?;
-            for entry in fs::read_dir(&store.incoming)? {
-                fs::remove_file(entry?.path())?;
+            for path in [directory, &store.chunks, &store.incoming] {
+                store.disk.create_directories(path)?;
             }
-            Ok(())
+            let unfinished = store.disk.list(&store.incoming)?;
+            unfinished.iter().try_for_each(|name| store.disk.remove(&store.incoming.join(name)))
         };
         prepare().map_err(FsError::io(format!("prepare {}", directory.display())))?;
         store.take_stock()?;
@@ -113,15 +120,17 @@ impl ChunkStore {
     /// Stores a chunk durably. One that is there and whole is kept.
     pub(crate) fn put(&self, id: &ChunkId, pieces: &[Bytes]) -> Result<()> {
         let path = self.path(id);
-        // Whoever is about to remove it learns that it is wanted.
-        let is_held = self.held().touch(id.as_bytes(), self.number());
-        let stored = if is_held && self.read_verified(id).is_ok() {
-            // Its writer may not have synced the name yet.
-            path.parent().map_or(Ok(()), sync_directory)
-        } else {
-            self.write(&path, pieces)
+        let is_held = {
+            // Whoever is about to remove it learns that it is wanted, or has finished.
+            let _not_removing = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+            self.held().touch(id.as_bytes(), self.number())
         };
-        stored.map_err(FsError::io(format!("write chunk {id}")))?;
+        self.create_group(directory_of(&path))?;
+        if !is_held || self.read_verified(id).is_err() {
+            self.write(&path, pieces).map_err(FsError::io(format!("write chunk {id}")))?;
+        }
+        // Also where it was there: the process that wrote it may have been killed before this.
+        self.sync_directory(directory_of(&path))?;
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         self.held().insert(*id.as_bytes(), Held { length, touched: self.number() });
         Ok(())
@@ -190,15 +199,14 @@ impl ChunkStore {
             if held.get(id.as_bytes()).is_none_or(|now| now.touched != *touched) {
                 continue;
             }
-            // Under the lock: whoever writes it at this moment finds it gone.
-            match fs::remove_file(self.path(id)) {
+            held.remove(id.as_bytes());
+            drop(held);
+            match self.disk.remove(&self.path(id)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(FsError::io(format!("remove chunk {id}"))(error));
                 }
                 _ => {}
             }
-            held.remove(id.as_bytes());
-            drop(held);
             self.locked_cache().remove(id);
             removed += 1;
         }
@@ -214,14 +222,11 @@ impl ChunkStore {
     fn take_stock(&self) -> Result<()> {
         let list = || {
             let mut held = self.held();
-            for group in fs::read_dir(&self.chunks)? {
-                let group = group?;
-                let prefix = group.file_name();
-                for entry in fs::read_dir(group.path())? {
-                    let entry = entry?;
-                    let hex = format!("{}{}", prefix.display(), entry.file_name().display());
-                    let Some(id) = ChunkId::from_hex(&hex) else { continue };
-                    let length = entry.metadata()?.len().saturating_sub(HEADER_BYTES as u64) as u32;
+            for group in self.disk.list(&self.chunks)? {
+                for name in self.disk.list(&self.chunks.join(&group))? {
+                    let Some(id) = ChunkId::from_hex(&format!("{group}{name}")) else { continue };
+                    let length = self.disk.length(&self.path(&id))?;
+                    let length = length.saturating_sub(HEADER_BYTES as u64) as u32;
                     held.insert(*id.as_bytes(), Held { length, touched: 0 });
                 }
             }
@@ -237,27 +242,46 @@ impl ChunkStore {
     }
 
     fn write(&self, path: &Path, pieces: &[Bytes]) -> io::Result<()> {
-        let number = self.number();
-        let incoming = self.incoming.join(number.to_string());
-        let mut file = File::create(&incoming)?;
-        file.write_all(&header(pieces.iter().map(Bytes::len).sum()))?;
-        for piece in pieces {
-            file.write_all(piece)?;
+        let incoming = self.incoming.join(self.number().to_string());
+        let header = header(pieces.iter().map(Bytes::len).sum());
+        let pieces = pieces.iter().map(|piece| &piece[..]);
+        self.disk.write_synced(&incoming, std::iter::once(&header[..]).chain(pieces))?;
+        self.disk.rename(&incoming, path)
+    }
+
+    /// Makes sure that a directory of chunks is there after a crash.
+    fn create_group(&self, group: &Path) -> Result<()> {
+        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        // Somebody may have removed it, or all of them.
+        for path in [&self.chunks, group] {
+            if !self.disk.exists(path) {
+                groups.remove(path);
+                let context = format!("create {}", path.display());
+                self.disk.create_directory(path).map_err(FsError::io(context))?;
+            }
+            if !groups.contains(path) {
+                self.sync_directory(directory_of(path))?;
+                groups.insert(path.to_owned());
+            }
         }
-        file.sync_all()?;
-        let group = path.parent().expect("a chunk's path has a group");
-        if !group.exists() {
-            // Somebody may have removed all of them.
-            create_directory(&self.chunks)?;
-            create_directory(group)?;
+        Ok(())
+    }
+
+    /// Syncs a directory, unless that has ever failed: success would say nothing then.
+    fn sync_directory(&self, path: &Path) -> Result<()> {
+        if self.failed.get().is_none()
+            && let Err(error) = self.disk.sync_directory(path)
+        {
+            let reason = format!("sync {}: {error}", path.display());
+            tracing::error!(error = reason, "this node stores no more chunks");
+            self.failed.get_or_init(|| FsError::Failed { reason });
         }
-        fs::rename(&incoming, path)?;
-        sync_directory(group)
+        self.failed.get().cloned().map_or(Ok(()), Err)
     }
 
     fn read_verified(&self, id: &ChunkId) -> Result<Bytes> {
         let damaged = |reason: &str| FsError::corrupt(format!("chunk {id}"), reason);
-        let bytes = match fs::read(self.path(id)) {
+        let bytes = match self.disk.read(&self.path(id)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(damaged("it is missing"));
@@ -295,11 +319,29 @@ fn header(length: usize) -> [u8; HEADER_BYTES] {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::sync::Arc;
+
     use super::*;
+    use crate::fs::disk::RealDisk;
+    use crate::fs::disk::simulated::{Call, Fault, SimulatedDisk};
+
+    fn open(directory: &Path) -> ChunkStore {
+        ChunkStore::open(Arc::new(RealDisk::default()), directory, 0).unwrap()
+    }
+
+    /// Returns a store on a simulated disk, and a chunk that it has.
+    fn simulated() -> (SimulatedDisk, ChunkStore, ChunkId) {
+        let disk = SimulatedDisk::default();
+        let store = ChunkStore::open(disk.shared(), Path::new("/node"), 0).unwrap();
+        let id = ChunkId::of(&["rain".into()]);
+        store.put(&id, &["rain".into()]).unwrap();
+        (disk, store, id)
+    }
 
     fn stored(bytes: &'static [u8]) -> (tempfile::TempDir, ChunkStore, ChunkId) {
         let directory = tempfile::tempdir().unwrap();
-        let store = ChunkStore::open(directory.path(), 0).unwrap();
+        let store = open(directory.path());
         let pieces = [Bytes::from_static(bytes)];
         let id = ChunkId::of(&pieces);
         store.put(&id, &pieces).unwrap();
@@ -311,7 +353,7 @@ mod tests {
         let (directory, store, id) = stored(b"rain");
         let hex = id.to_string();
         assert!(directory.path().join("chunks").join(&hex[..2]).join(&hex[2..]).is_file());
-        let again = ChunkStore::open(directory.path(), 0).unwrap();
+        let again = open(directory.path());
         assert_eq!(again.held().get(id.as_bytes()), Some(Held { length: 4, touched: 0 }));
         assert_eq!(store.read(&id).unwrap(), "rain");
     }
@@ -344,11 +386,36 @@ mod tests {
     }
 
     #[test]
+    fn no_lock_of_readers_is_held_while_a_chunk_is_unlinked() {
+        let (disk, store, id) = simulated();
+        let seen = store.held().get(id.as_bytes()).unwrap();
+        disk.stall(Call::Remove, "chunks");
+        std::thread::scope(|scope| {
+            scope.spawn(|| store.remove(&[(id, seen)]).unwrap());
+            disk.wait_for_stall();
+            let are_free = store.held.try_lock().is_ok() && store.cache.try_lock().is_ok();
+            disk.resume();
+            assert!(are_free);
+        });
+    }
+
+    #[test]
+    fn a_sync_of_a_directory_that_failed_is_not_tried_again() {
+        let (disk, store, id) = simulated();
+        // The chunk is read, and then its directory synced.
+        disk.inject(Fault::Error, 1);
+        for _ in 0..2 {
+            assert!(matches!(store.put(&id, &["rain".into()]), Err(FsError::Failed { .. })));
+        }
+        assert_eq!(store.read(&id).unwrap(), "rain");
+    }
+
+    #[test]
     fn what_a_crash_left_unfinished_is_removed() {
         let (directory, store, _) = stored(b"rain");
         let unfinished = store.incoming.join("17");
         fs::write(&unfinished, "half").unwrap();
-        ChunkStore::open(directory.path(), 0).unwrap();
+        open(directory.path());
         assert!(!unfinished.exists());
     }
 }

@@ -18,10 +18,11 @@ use uuid::Uuid;
 
 use super::chunk::{ChunkId, ChunkStore};
 use super::router::Router;
+use super::single_flight::SingleFlight;
 use crate::deadline::Connection;
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::config::Config;
-use crate::fs::disk::{DiskSpace, Space, check_space};
+use crate::fs::disk::{DiskRef, Space};
 use crate::fs::error::{FsError, Result};
 use crate::fs::peers::{Peers, remote};
 use crate::ring::epoch::Epoch;
@@ -65,7 +66,10 @@ struct Inner {
     _routing: Option<AbortOnDropHandle<()>>,
     layout: RwLock<Arc<Layout>>,
     directory: PathBuf,
-    disk: Arc<dyn DiskSpace>,
+    disk: DiskRef,
+    /// Reads of this node's disk, and of others'.
+    reads: SingleFlight,
+    fetches: SingleFlight,
     runtime: Handle,
     /// Rung when there is something to tidy up.
     bell: Notify,
@@ -80,8 +84,6 @@ impl Chunks {
     /// `Io`.
     pub(crate) fn open(config: &Config, peers: Option<Arc<Peers>>) -> Result<Self> {
         let Config { directory, node, cache_bytes, disk, clock, .. } = config;
-        std::fs::create_dir_all(directory)
-            .map_err(FsError::io(format!("create {}", directory.display())))?;
         let runtime = Handle::current();
         let router = peers
             .clone()
@@ -89,13 +91,15 @@ impl Chunks {
         let routing = router.clone().map(|router| runtime.spawn(router.run()));
         let inner = Inner {
             own: *node,
-            store: Arc::new(ChunkStore::open(directory, *cache_bytes)?),
+            store: Arc::new(ChunkStore::open(Arc::clone(disk), directory, *cache_bytes)?),
             peers,
             router,
             _routing: routing.map(AbortOnDropHandle::new),
             layout: RwLock::new(Arc::new(Layout::new(Epoch::none(0), *node))),
             directory: directory.clone(),
             disk: Arc::clone(disk),
+            reads: SingleFlight::default(),
+            fetches: SingleFlight::default(),
             runtime,
             bell: Notify::new(),
             tidying: tokio::sync::Mutex::default(),
@@ -283,7 +287,7 @@ impl Chunks {
         let (disk, directory) = (Arc::clone(&self.inner.disk), self.inner.directory.clone());
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u64;
         self.blocking(move |store| {
-            check_space(disk.as_ref(), &directory, length)?;
+            disk.check_space(&directory, length)?;
             store.put(&id, &pieces)
         })
         .await
@@ -294,10 +298,16 @@ impl Chunks {
     /// # Errors
     /// `Corrupt` where no node has it whole that answers.
     pub(crate) async fn get(&self, id: ChunkId) -> Result<Bytes> {
-        let own = match self.get_here(id).await {
-            Err(error @ FsError::Corrupt { .. }) => error,
-            found => return found,
-        };
+        match self.get_here(id).await {
+            Err(own @ FsError::Corrupt { .. }) => {
+                self.inner.fetches.run(id, Box::pin(self.fetch(id, own))).await
+            }
+            found => found,
+        }
+    }
+
+    /// Returns a chunk from another node; `own` is why this one does not have it.
+    async fn fetch(&self, id: ChunkId, own: FsError) -> Result<Bytes> {
         let layout = self.layout();
         let reachable = self.reachable();
         let mut nodes = layout.placement.sources(id.key(), usize::MAX);
@@ -363,7 +373,7 @@ impl Chunks {
         if !self.holds(&id) {
             return Err(FsError::corrupt(format!("chunk {id}"), "it is missing"));
         }
-        self.blocking(move |store| store.read(&id)).await
+        self.inner.reads.run(id, self.blocking(move |store| store.read(&id))).await
     }
 
     pub(super) fn client(&self, node: Uuid) -> Result<ChunksClient<Connection>> {

@@ -6,5 +6,6 @@ pub(crate) mod holders;
 pub(crate) mod references;
 pub(crate) mod router;
 pub(crate) mod service;
+mod single_flight;
 pub(crate) mod tidy;
 pub(crate) mod wire;

@@ -1,13 +1,13 @@
 //! The write-ahead log of records.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::frame::{FileKind, HEADER_BYTES, Header, encode_frame, scan};
-use crate::fs::disk::{sync_directory, write_atomically};
+use crate::fs::disk::{DiskFile, DiskRef};
 use crate::fs::error::{FsError, Result};
 
 /// Frames are gathered to no more than this, so the log is rotated long before offsets overflow.
@@ -21,15 +21,13 @@ const RESERVE_BYTES: usize = 64 << 10;
 /// The log file that is written to.
 #[derive(Debug)]
 pub(crate) struct Log {
-    file: File,
+    disk: DiskRef,
+    file: Box<dyn DiskFile>,
     path: PathBuf,
     salt: u64,
     next_sequence: u64,
     length: u64,
     buffer: Vec<u8>,
-    /// Makes every write fail that does not go into the reserve.
-    #[cfg(test)]
-    disk_is_full: bool,
 }
 
 /// Why an append failed, or beginning a log.
@@ -55,35 +53,44 @@ impl Log {
     /// # Errors
     /// `Refused` where there is no such log, and the one before may go on; `Unknown` where it may
     /// be there: what went into the one before would be taken for covered and removed.
-    pub(crate) fn create(directory: &Path, sequence: u64) -> Result<Self, AppendError> {
+    pub(crate) fn create(
+        disk: &DiskRef,
+        directory: &Path,
+        sequence: u64,
+    ) -> Result<Self, AppendError> {
         let name = format!("log-{sequence:016x}");
         let salt = crate::identity::unique_id().as_u64_pair().0;
         let header = Header { kind: FileKind::Log, salt, sequence };
         let path = directory.join(&name);
-        let created = write_atomically(directory, &name, &header.encode())
-            .and_then(|()| fail_at(directory, "open"))
-            .and_then(|()| Self::at(path.clone(), salt, sequence, HEADER_BYTES as u64));
-        created.map_err(|error| {
-            let error = FsError::io(format!("create {}", path.display()))(error);
-            match remove_durably(directory, &path) {
-                Ok(()) => AppendError::Refused(error),
-                Err(_) => AppendError::Unknown(error),
-            }
-        })
+        let failed = || FsError::io(format!("create {}", path.display()));
+        let new = path.with_added_extension("new");
+        disk.write_synced(&new, [header.encode()])
+            .map_err(failed())
+            .map_err(AppendError::Refused)?;
+        disk.rename(&new, &path)
+            .and_then(|()| disk.sync_directory(directory))
+            .and_then(|()| Self::at(disk, path.clone(), salt, sequence, HEADER_BYTES as u64))
+            .map_err(failed())
+            .map_err(AppendError::Unknown)
     }
 
-    /// Opens a log, cuts a torn tail off, and returns the frames from `first_needed` on.
+    /// Opens a log, cuts a torn tail off, and returns the frames from `first_needed` on. They are synced
+    /// first: a process that was killed may have left one that is not.
     ///
     /// # Errors
     /// `Corrupt`, `Version`, `Io`.
-    pub(crate) fn open(path: &Path, first_needed: u64) -> Result<(Self, Vec<Bytes>)> {
+    pub(crate) fn open(
+        disk: &DiskRef,
+        path: &Path,
+        first_needed: u64,
+    ) -> Result<(Self, Vec<Bytes>)> {
         let name = path.display().to_string();
-        let bytes = fs::read(path).map_err(FsError::io(format!("read {name}")))?;
+        let bytes = disk.read(path).map_err(FsError::io(format!("read {name}")))?;
         let header = Header::decode(FileKind::Log, &bytes, &name)?;
         let frames = scan(&bytes, header.salt, header.sequence, &name)?;
         let next = header.sequence + frames.payloads.len() as u64;
-        let log = Self::at(path.to_owned(), header.salt, next, frames.end as u64)
-            .and_then(|log| log.cut_tail(bytes.len()).map(|()| log))
+        let log = Self::at(disk, path.to_owned(), header.salt, next, frames.end as u64)
+            .and_then(|mut log| log.cut_tail().map(|()| log))
             .map_err(FsError::io(format!("open {name}")))?;
         let bytes = Bytes::from(bytes);
         let skipped = first_needed.saturating_sub(header.sequence) as usize;
@@ -98,7 +105,7 @@ impl Log {
         self.buffer.shrink_to(BUFFER_KEPT_BYTES);
         encode_frame(self.salt, self.next_sequence, payload, &mut self.buffer);
         self.write_buffer()?;
-        self.file.sync_data().map_err(|error| {
+        self.file.sync().map_err(|error| {
             AppendError::Unknown(FsError::io(format!("sync {}", self.path.display()))(error))
         })?;
         self.length += self.buffer.len() as u64;
@@ -109,29 +116,24 @@ impl Log {
     /// Writes the buffer whole, on a full disk into the room that is held in reserve for it.
     fn write_buffer(&mut self) -> Result<(), AppendError> {
         let mut written = self.write();
-        if written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull)
-            && self.cut_tail(usize::MAX).is_ok()
-            && fs::remove_file(self.reserve()).is_ok()
-        {
+        let is_full = matches!(&written, Err(AppendError::Refused(FsError::Io { source, .. }))
+            if source.kind() == io::ErrorKind::StorageFull);
+        if is_full && self.disk.remove(&self.reserve()).is_ok() {
             tracing::warn!(log = %self.path.display(), "disk is full: the log goes into its reserve");
             written = self.write();
         }
-        written.map_err(|error| {
+        written
+    }
+
+    /// Writes all of the buffer or nothing.
+    fn write(&mut self) -> Result<(), AppendError> {
+        self.file.write_all(&self.buffer).map_err(|error| {
             let error = FsError::io(format!("append to {}", self.path.display()))(error);
-            match self.cut_tail(usize::MAX) {
+            match self.cut_tail() {
                 Ok(()) => AppendError::Refused(error),
                 Err(_) => AppendError::Unknown(error),
             }
         })
-    }
-
-    fn write(&mut self) -> io::Result<()> {
-        #[cfg(test)]
-        if self.disk_is_full && self.reserve().exists() {
-            self.file.write_all(&self.buffer[..1])?;
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        self.file.write_all(&self.buffer)
     }
 
     fn reserve(&self) -> PathBuf {
@@ -141,9 +143,10 @@ impl Log {
     /// Takes the reserve's room. Where there is none it is tried again the next time.
     fn keep_reserve(&self) {
         let path = self.reserve();
-        let kept = fs::metadata(&path).is_ok_and(|file| file.len() == RESERVE_BYTES as u64);
-        if !kept && fs::write(&path, vec![0; RESERVE_BYTES]).is_err() {
-            let _ = fs::remove_file(&path);
+        let kept = self.disk.length(&path).is_ok_and(|length| length == RESERVE_BYTES as u64);
+        let fill = |mut file: Box<dyn DiskFile>| file.write_all(&vec![0; RESERVE_BYTES]);
+        if !kept && self.disk.create(&path).and_then(fill).is_err() {
+            let _ = self.disk.remove(&path);
         }
     }
 
@@ -157,69 +160,45 @@ impl Log {
         self.length
     }
 
-    fn at(path: PathBuf, salt: u64, next_sequence: u64, length: u64) -> io::Result<Self> {
-        let file = OpenOptions::new().append(true).open(&path)?;
-        let log = Self {
-            file,
-            path,
-            salt,
-            next_sequence,
-            length,
-            buffer: Vec::new(),
-            #[cfg(test)]
-            disk_is_full: false,
-        };
+    fn at(
+        disk: &DiskRef,
+        path: PathBuf,
+        salt: u64,
+        next_sequence: u64,
+        length: u64,
+    ) -> io::Result<Self> {
+        let (file, disk) = (disk.open(&path)?, Arc::clone(disk));
+        let log = Self { disk, file, path, salt, next_sequence, length, buffer: Vec::new() };
         log.keep_reserve();
         Ok(log)
     }
 
-    fn cut_tail(&self, found_bytes: usize) -> io::Result<()> {
-        if found_bytes as u64 == self.length {
-            return Ok(());
+    fn cut_tail(&mut self) -> io::Result<()> {
+        if self.disk.length(&self.path)? != self.length {
+            self.file.truncate(self.length)?;
         }
-        self.file.set_len(self.length)?;
-        self.file.sync_all()
+        self.file.sync()
     }
-}
-
-/// Removes a file, which may not be there, so that it stays away after a crash.
-fn remove_durably(directory: &Path, path: &Path) -> io::Result<()> {
-    fail_at(directory, "remove")?;
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    sync_directory(directory)
-}
-
-/// In tests, a disk that fails at a step: where a file of the step's name lies in the directory.
-#[cfg(test)]
-fn fail_at(directory: &Path, step: &str) -> io::Result<()> {
-    let fails = directory.join(format!("fail-{step}")).exists();
-    if fails { Err(io::Error::other("the disk fails")) } else { Ok(()) }
-}
-
-#[cfg(not(test))]
-#[expect(clippy::unnecessary_wraps, reason = "fails in tests")]
-fn fail_at(_directory: &Path, _step: &str) -> io::Result<()> {
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fs::disk::Space;
+    use crate::fs::disk::simulated::SimulatedDisk;
 
     #[test]
     fn a_full_disk_leaves_room_for_the_log() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut log = Log::create(directory.path(), 1).unwrap();
+        let simulated = SimulatedDisk::default();
+        let disk = simulated.shared();
+        let mut log = Log::create(&disk, Path::new("/"), 1).unwrap();
         log.append(b"before").unwrap();
-        log.disk_is_full = true;
+        simulated.set_space(Space { available_bytes: 1, total_bytes: 1 << 20 });
         log.append(b"remove").unwrap();
-        assert!(!directory.path().join(RESERVE_FILE).exists());
-        let (log, payloads) = Log::open(&log.path, 1).unwrap();
+        assert!(!disk.exists(&log.reserve()));
+        simulated.set_space(Space { available_bytes: 1 << 19, total_bytes: 1 << 20 });
+        let (log, payloads) = Log::open(&disk, &log.path, 1).unwrap();
         assert_eq!(payloads, [&b"before"[..], b"remove"]);
-        // There is room again.
-        assert!(log.reserve().exists());
+        assert!(disk.exists(&log.reserve()));
     }
 }

@@ -11,7 +11,8 @@ use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 use super::file::AppendError;
-use super::journal::{Journal, Known};
+use super::journal::Journal;
+use super::known::Known;
 use super::proposed::{Proposals, Proposed, answer, size_of_request};
 use super::replica::{Asked, Config, Lead, Peers, Progress, Reply};
 use crate::fs::chunks::references::{Pins, References};
@@ -85,8 +86,9 @@ impl Keeper {
         runtime: Handle,
         answers: mpsc::WeakSender<Asked>,
     ) -> Result<Self> {
-        let Config { directory, snapshot_after_bytes, node, founders, clock, peers, lead } = config;
-        let (journal, known) = Journal::open(directory, snapshot_after_bytes, founders)?;
+        let Config { disk, directory, snapshot_after_bytes, node, founders, clock, peers, lead } =
+            config;
+        let (journal, known) = Journal::open(disk, directory, snapshot_after_bytes, founders)?;
         let Known { state, saved } = known;
         let (seed, applied) = (crate::identity::unique_id().as_u64_pair().0, saved.base.index);
         let timers = Builder::new_current_thread().enable_time().build();
@@ -409,7 +411,7 @@ impl Keeper {
         self.raft.restore(saved.base, saved.group);
         self.applied = saved.base.index;
         self.table.replace(state);
-        let written = self.know().map(|known| self.journal.replace(&known));
+        let written = self.know().map(|known| self.journal.replace(known));
         if let Some(Err(error)) = written {
             self.give_up(&error);
         }

@@ -8,6 +8,7 @@ pub(crate) mod file;
 pub(crate) mod frame;
 pub(crate) mod journal;
 mod keeper;
+pub(crate) mod known;
 mod proposed;
 pub(crate) mod replica;
 pub(crate) mod snapshot;

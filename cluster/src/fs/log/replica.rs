@@ -12,9 +12,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use uuid::Uuid;
 
-use super::journal::Known;
 use super::keeper::Keeper;
+use super::known::Known;
 use crate::fs::chunks::references::{Pins, References};
+use crate::fs::disk::DiskRef;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::Request;
 use crate::fs::records::table::Table;
@@ -102,6 +103,7 @@ pub(super) type Reply = oneshot::Sender<Result<()>>;
 
 /// Where a replica lives and who it is.
 pub(crate) struct Config<'a> {
+    pub(crate) disk: DiskRef,
     pub(crate) directory: &'a Path,
     pub(crate) snapshot_after_bytes: u64,
     pub(crate) node: Uuid,

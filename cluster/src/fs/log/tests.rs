@@ -15,9 +15,9 @@ use uuid::Uuid;
 
 use super::file::Log;
 use super::frame::HEADER_BYTES;
-use super::journal::Journal;
 use super::replica::{Alone, Config, Replica};
 use super::snapshot::numbered;
+use crate::fs::disk::{DiskRef, RealDisk};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Condition, Operation, Request};
 use crate::fs::records::record::{Content, Record};
@@ -38,8 +38,13 @@ fn put(path: &str, content: &'static str) -> Request {
     Request { id, operation: Operation::Put { path: path.into(), record, condition } }
 }
 
+fn disk() -> DiskRef {
+    Arc::new(RealDisk::default())
+}
+
 fn open_with(directory: &Path, snapshot_after_bytes: u64) -> Result<(Replica, Arc<Table>)> {
     let config = Config {
+        disk: disk(),
         directory,
         snapshot_after_bytes,
         node: Uuid::from_u128(1),
@@ -85,7 +90,7 @@ async fn written(directory: &Path) -> (PathBuf, Vec<(u64, Vec<String>)>) {
         let (replica, _) = open(directory).unwrap();
         submit(&replica, request).await;
         drop(replica);
-        log = numbered(&directory.join("records"), "log-").unwrap().pop().unwrap().1;
+        log = numbered(&disk(), &directory.join("records"), "log-").unwrap().pop().unwrap().1;
         let length = fs::metadata(&log).unwrap().len();
         states.push((length, open(directory).unwrap().1));
     }
@@ -98,7 +103,7 @@ async fn a_crash_at_any_byte_of_the_log_loses_nothing_acknowledged() {
     let (log, states) = written(directory.path()).await;
     assert_eq!(states.last().unwrap().1.len(), 2);
     let whole = fs::read(&log).unwrap();
-    for length in 0..=whole.len() {
+    for length in HEADER_BYTES..=whole.len() {
         fs::write(&log, &whole[..length]).unwrap();
         let acknowledged = states.iter().rfind(|(end, _)| *end <= length as u64).unwrap();
         let (replica, contents) = open(directory.path()).unwrap();
@@ -125,58 +130,17 @@ async fn a_damaged_log_is_reported_and_left_alone() {
 }
 
 #[tokio::test]
-async fn a_crash_between_the_steps_of_a_rotation_loses_nothing() {
-    let directory = tempfile::tempdir().unwrap();
-    let (log, states) = written(directory.path()).await;
-    let contents = &states.last().unwrap().1;
-    let records = directory.path().join("records");
-    let count = || numbered(&records, "log-").unwrap().len();
-    // The new log is there, and the snapshot is not.
-    let (journal, _) = Journal::open(directory.path(), u64::MAX, Group::default()).unwrap();
-    Log::create(&records, journal.next_sequence()).unwrap();
-    drop(journal);
-    assert_eq!((open(directory.path()).unwrap().1, count()), (contents.clone(), 2));
-    // Both are, and so is the old log.
-    let old = fs::read(&log).unwrap();
-    let (replica, _) = open_with(directory.path(), 0).unwrap();
-    submit(&replica, put("z", "last")).await;
-    drop(replica);
-    assert!(!log.exists() && count() == 1);
-    fs::write(&log, old).unwrap();
-    assert_eq!(open(directory.path()).unwrap().1.len(), contents.len() + 1);
-    assert!(!log.exists());
-}
-
-#[tokio::test]
-async fn a_rotation_that_fails_on_the_new_log_loses_nothing_that_is_acknowledged() {
-    for steps in [&["open"][..], &["open", "remove"]] {
+async fn a_file_that_is_missing_or_has_lost_its_header_is_damage() {
+    for (prefix, is_emptied) in [("log-", false), ("log-", true), ("snapshot-", false)] {
         let directory = tempfile::tempdir().unwrap();
-        let records = directory.path().join("records");
-        let (replica, _) = open_with(directory.path(), 200).unwrap();
-        let mut acknowledged = Vec::new();
-        for number in 0..12 {
-            if number == 3 {
-                for step in steps {
-                    fs::write(records.join(format!("fail-{step}")), "").unwrap();
-                }
-            }
-            let name = format!("file-{number:02}");
-            if replica.submit(put(&name, "content"), Vec::new()).await.is_ok() {
-                acknowledged.push(format!("{name}=content"));
-            }
-        }
+        let (replica, _) = open_with(directory.path(), 0).unwrap();
+        submit(&replica, put("a", "1")).await;
         drop(replica);
-        let all = acknowledged.len() == 12;
-        assert_eq!(all, steps.len() == 1, "an unknown log ends writing: {acknowledged:?}");
-        for step in steps {
-            fs::remove_file(records.join(format!("fail-{step}"))).unwrap();
-        }
-        // Recovered more than once, since recovery removes what it takes for covered.
-        for _ in 0..3 {
-            let (replica, contents) = open(directory.path()).unwrap();
-            assert_eq!(contents, acknowledged, "{steps:?}");
-            submit(&replica, put("file-00", "content")).await;
-        }
+        let (_, path) =
+            numbered(&disk(), &directory.path().join("records"), prefix).unwrap().remove(0);
+        if is_emptied { fs::write(path, "") } else { fs::remove_file(path) }.unwrap();
+        let error = open(directory.path()).unwrap_err();
+        assert!(matches!(error, FsError::Corrupt { .. }), "{error}");
     }
 }
 
@@ -184,7 +148,7 @@ async fn a_rotation_that_fails_on_the_new_log_loses_nothing_that_is_acknowledged
 async fn a_log_that_went_on_behind_the_next_one_is_read_and_kept() {
     let directory = tempfile::tempdir().unwrap();
     let (_, states) = written(directory.path()).await;
-    Log::create(&directory.path().join("records"), 4).unwrap();
+    Log::create(&disk(), &directory.path().join("records"), 4).unwrap();
     for _ in 0..3 {
         assert_eq!(open(directory.path()).unwrap().1, states.last().unwrap().1);
     }
@@ -198,8 +162,8 @@ async fn the_log_is_replaced_by_snapshots() {
         submit(&replica, put(&format!("file-{round:02}"), "content")).await;
     }
     let records = directory.path().join("records");
-    assert_eq!(numbered(&records, "snapshot-").unwrap().len(), 1);
-    assert!(numbered(&records, "log-").unwrap().len() <= 2);
+    assert_eq!(numbered(&disk(), &records, "snapshot-").unwrap().len(), 1);
+    assert!(numbered(&disk(), &records, "log-").unwrap().len() <= 2);
     assert_eq!(open(directory.path()).unwrap().1.len(), 20);
 }
 
@@ -225,7 +189,7 @@ async fn a_directory_of_the_version_before_is_taken_over() {
     let directory = tempfile::tempdir().unwrap();
     let records = directory.path().join("records");
     fs::create_dir(&records).unwrap();
-    let mut log = Log::create(&records, 1).unwrap();
+    let mut log = Log::create(&disk(), &records, 1).unwrap();
     for path in ["a", "b", "c"] {
         let Operation::Put { record, .. } = put(path, "old").operation else { unreachable!() };
         let record = Some((&record).into());

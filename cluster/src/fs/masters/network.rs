@@ -17,10 +17,10 @@ use uuid::Uuid;
 use crate::deadline::Connection;
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::error::Result;
-use crate::fs::log::journal::Known;
+use crate::fs::log::known::{Known, Replay};
 use crate::fs::log::replica::Peers as LogPeers;
 use crate::fs::peers::{Peers, remote};
-use crate::raft::{Message, wire};
+use crate::raft::{Group, Message, wire};
 
 /// Messages that wait for a connection; more are lost.
 const QUEUE: usize = 256;
@@ -89,11 +89,19 @@ impl LogPeers for Lines {
 
     fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Known>> {
         let client = self.0.client(from);
-        Box::pin(async move {
-            let failed = |status| remote(&status);
-            let request = proto::SnapshotRequest {};
-            let frames = client?.snapshot(request).await.map_err(failed)?.into_inner();
-            Known::read(frames.try_collect().await.map_err(failed)?)
-        })
+        Box::pin(async move { Ok(fetch_snapshot(client?).await?.finish()) })
     }
+}
+
+/// Asks a master for all that it knows.
+pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Result<Replay> {
+    const NAME: &str = "the snapshot of a master";
+    let failed = |status| remote(&status);
+    let mut frames = master.snapshot(proto::SnapshotRequest {}).await.map_err(failed)?.into_inner();
+    let mut replay = Replay::new(Group::default());
+    while let Some(frame) = frames.try_next().await.map_err(failed)? {
+        replay.take(frame, NAME)?;
+    }
+    replay.check_complete(NAME)?;
+    Ok(replay)
 }

@@ -18,9 +18,6 @@ use crate::fs::sdfs::Sdfs;
 use crate::fs::server::fs_status;
 use crate::raft::wire;
 
-/// Records in one message of a snapshot; content makes it at most 8 MiB.
-const FRAME_RECORDS: usize = 256;
-
 /// Serves the log of a master to the others, and what it knows of chunks to all nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct MastersServer(pub(crate) Sdfs);
@@ -47,14 +44,7 @@ impl Masters for MastersServer {
         _: Request<proto::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let known = self.0.replica().know().await.map_err(fs_status)?;
-        let end = files::Frame { total: Some(known.state.records.len() as u64), ..known.end() };
-        let records = known.state.records.into_iter().map(|(path, record)| files::Mutation {
-            path: path.to_string(),
-            record: Some(record.as_ref().into()),
-        });
-        let frames = stream::iter(records).chunks(FRAME_RECORDS);
-        let frames = frames.map(|mutations| files::Frame { mutations, ..files::Frame::default() });
-        Ok(Response::new(frames.chain(stream::iter([end])).map(Ok).boxed()))
+        Ok(Response::new(stream::iter(known.into_frames()).map(Ok).boxed()))
     }
 
     async fn epoch(

@@ -78,8 +78,7 @@ pub(crate) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
     }
     let directory =
         DataDirectory::open_files(&target.data).map_err(|error| CliError::from_error(&error))?;
-    let config =
-        Config::new(directory.files_path(), directory.identity().node_id, Arc::new(SystemClock));
+    let config = Config::of(&directory, Arc::new(SystemClock));
     let fs = Sdfs::open(config).await.map_err(|error| CliError::from_error(&error))?;
     Ok(Files { store: Arc::new(SdfsStore::new(fs)), directory: Some(directory) })
 }

@@ -1,0 +1,136 @@
+//! The disk below the store. All file access goes through [`Disk`], so that tests can cut the power.
+
+mod real;
+#[cfg(test)]
+pub(crate) mod simulated;
+
+use std::fmt::Debug;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+pub(crate) use self::real::{RealDisk, write_atomically};
+use super::error::{FsError, Result};
+
+/// The share of a disk that is held back: one part in this many.
+const RESERVE_DIVISOR: u64 = 20;
+/// The most that is held back. Deleting and repairing need no more on a large disk, and one that a
+/// person would not call full is not refused.
+const MAX_RESERVE_BYTES: u64 = 1 << 30;
+
+/// How much room a disk has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Space {
+    /// Bytes that can still be written.
+    pub(crate) available_bytes: u64,
+    /// Bytes of the whole disk.
+    pub(crate) total_bytes: u64,
+}
+
+/// A shared disk.
+pub(crate) type DiskRef = Arc<dyn Disk>;
+
+/// A file system. A file's bytes are durable once the file is synced, and its name once its directory is. A sync
+/// that has failed is never repeated: the second may succeed although what the first was to write is gone.
+pub(crate) trait Disk: Debug + Send + Sync {
+    /// Makes an empty file, in the place of one that is there.
+    fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
+    /// Opens a file that exists.
+    fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
+    /// Returns the bytes of a file; any number for a directory.
+    fn length(&self, path: &Path) -> io::Result<u64>;
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    fn remove(&self, path: &Path) -> io::Result<()>;
+    /// Returns the names in a directory, in any order.
+    fn list(&self, directory: &Path) -> io::Result<Vec<String>>;
+    fn create_directory(&self, path: &Path) -> io::Result<()>;
+    fn sync_directory(&self, path: &Path) -> io::Result<()>;
+    /// Returns the room on the disk that holds `path`.
+    fn space(&self, path: &Path) -> io::Result<Space>;
+}
+
+/// A file that is written at its end.
+pub(crate) trait DiskFile: Write + Debug + Send {
+    fn truncate(&mut self, length: u64) -> io::Result<()>;
+    fn sync(&mut self) -> io::Result<()>;
+}
+
+impl dyn Disk {
+    pub(crate) fn exists(&self, path: &Path) -> bool {
+        !self.length(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+    }
+
+    /// Creates a directory and its parents, durably. One that exists is synced too: whoever made it may not have
+    /// got that far.
+    pub(crate) fn create_directories(&self, path: &Path) -> io::Result<()> {
+        let parent = directory_of(path);
+        if parent != path && !self.exists(parent) {
+            self.create_directories(parent)?;
+        }
+        match self.create_directory(path) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+            _ => self.sync_directory(parent),
+        }
+    }
+
+    /// Writes a file and syncs its bytes, but not its name. One that cannot be finished is removed.
+    pub(crate) fn write_synced(
+        &self,
+        path: &Path,
+        pieces: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> io::Result<()> {
+        let mut file = self.create(path)?;
+        let written = pieces.into_iter().try_for_each(|piece| file.write_all(piece.as_ref()));
+        written.and_then(|()| file.sync()).inspect_err(|_| drop(self.remove(path)))
+    }
+
+    /// Replaces a file so that after a crash there is the old one or the new one, whole.
+    pub(crate) fn write_atomically(
+        &self,
+        path: &Path,
+        pieces: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> io::Result<()> {
+        let new = path.with_added_extension("new");
+        self.write_synced(&new, pieces)?;
+        self.rename(&new, path)?;
+        self.sync_directory(directory_of(path))
+    }
+
+    /// Refuses a write that would eat into what is held back.
+    ///
+    /// # Errors
+    /// `Full`, `Io`.
+    pub(crate) fn check_space(&self, path: &Path, needed_bytes: u64) -> Result<()> {
+        let context = format!("ask for the free space of {}", path.display());
+        let Space { available_bytes, total_bytes } =
+            self.space(path).map_err(FsError::io(context))?;
+        let reserved_bytes = (total_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES);
+        if available_bytes < needed_bytes.saturating_add(reserved_bytes) {
+            return Err(FsError::Full { needed_bytes, available_bytes, reserved_bytes });
+        }
+        Ok(())
+    }
+}
+
+/// Returns the directory that lists a path.
+pub(crate) fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::simulated::SimulatedDisk;
+    use super::*;
+
+    #[test]
+    fn a_twentieth_of_a_disk_is_held_back_and_never_more_than_a_gibibyte() {
+        for (total_bytes, reserved_bytes) in [(1_000_000, 50_000), (4_000_000_000_000, 1 << 30)] {
+            let disk = SimulatedDisk::default();
+            disk.set_space(Space { available_bytes: reserved_bytes + 10, total_bytes });
+            disk.shared().check_space(Path::new("/"), 10).unwrap();
+            let refused = disk.shared().check_space(Path::new("/"), 11);
+            assert!(matches!(refused, Err(FsError::Full { .. })), "{refused:?}");
+        }
+    }
+}
