@@ -215,11 +215,16 @@ fn running(master: Option<&str>, data: &Path) -> Result<String> {
             "{owner} holds {} but cannot be reached yet",
             data.display()
         ))),
-        None => Err(CliError::new(format!(
-            "no cluster is running on {}: name one with --master HOST:PORT or --data DIR",
-            data.display()
-        ))),
+        None => Err(not_running(data)),
     }
+}
+
+/// Says that a command needs a cluster, and none holds its data directory.
+pub(crate) fn not_running(data: &Path) -> CliError {
+    CliError::new(format!(
+        "no cluster is running on {}: name one with --master HOST:PORT or --data DIR",
+        data.display()
+    ))
 }
 
 /// Tells who holds a data directory.

@@ -25,6 +25,9 @@ pub struct Config {
     /// The log's size after which a snapshot replaces it, in bytes; default 64 MiB. More means
     /// fewer snapshots and a longer start.
     pub snapshot_after_bytes: u64,
+    /// Memory for content that is kept in records, in bytes; default 1 GiB. Beyond it small files go to chunks
+    /// too, which takes more syncs to write them and a disk to read them.
+    pub inline_bytes_max: u64,
     /// Where other masters are, if there may be any.
     pub masters: Option<Masters>,
     /// Gives files their time.
@@ -54,6 +57,7 @@ impl Config {
             node,
             cache_bytes: 64 << 20,
             snapshot_after_bytes: 64 << 20,
+            inline_bytes_max: 1 << 30,
             masters: None,
             clock,
             disk: Arc::new(RealDisk::default()),

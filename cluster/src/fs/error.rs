@@ -83,6 +83,15 @@ pub enum FsError {
     /// again with the same id, or reads.
     #[error("the masters have not agreed in time; whether the request was done is not known")]
     Unsettled,
+    /// The masters no longer remember the part of their log that a request or a watch began at. Nothing was changed
+    /// now; the caller reads what there is and begins anew.
+    #[error(
+        "the request has expired: the masters have forgotten what happened after index {index} of their log"
+    )]
+    Expired {
+        /// Where it began.
+        index: u64,
+    },
     /// The request makes no sense. Nothing was changed.
     #[error("{0}")]
     Invalid(String),
@@ -117,7 +126,7 @@ impl FsError {
             Self::NotFound { .. } | Self::AlreadyExists { .. } | Self::Precondition { .. } => {
                 FsErrorKind::Invalid
             }
-            Self::Invalid(_) | Self::Version { .. } => FsErrorKind::Invalid,
+            Self::Invalid(_) | Self::Expired { .. } | Self::Version { .. } => FsErrorKind::Invalid,
             Self::Corrupt { .. } => FsErrorKind::Data,
             Self::Full { .. } | Self::Failed { .. } => FsErrorKind::Unavailable,
             Self::Io { .. } | Self::NotLeading | Self::Unsettled => FsErrorKind::Retry,

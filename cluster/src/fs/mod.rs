@@ -3,7 +3,7 @@
 //! A *file* is a path with an etag, a size and content. Its *record*, the metadata, is kept in
 //! memory, backed by a write-ahead log and snapshots; content up to 32 KiB is kept in the record
 //! itself, longer content in *chunks* of up to 4 MiB, each a file on disk that is named by its
-//! BLAKE3 hash and verified whenever it is read.
+//! BLAKE3 hash and verified whenever it is read. Appends go to the record first, and from there to chunks.
 //!
 //! Acknowledged means: chunks, then record, synced to disk, directories included. Chunks lie on the disks of
 //! their owners, nodes that follow them on a ring ([`crate::ring`], `chunks`). The masters keep one log of what is
@@ -13,6 +13,7 @@
 //! - [`SdfsStore`], [`RemoteStore`]: the `object_store` interface to them, here and over gRPC
 //! - [`FilesServer`]: the gRPC service
 
+mod append;
 mod chunks;
 mod client;
 mod config;
@@ -21,6 +22,7 @@ mod error;
 mod log;
 mod masters;
 mod peers;
+mod reading;
 mod records;
 mod sdfs;
 mod server;
@@ -30,7 +32,10 @@ mod upload;
 mod disk_tests;
 #[cfg(test)]
 mod model_tests;
+#[cfg(test)]
+mod tests;
 
+pub(crate) use append::APPEND_BYTES;
 pub(crate) use chunks::chunk::ChunkId;
 pub(crate) use chunks::holders::Chunks;
 pub(crate) use chunks::service::ChunksServer;
@@ -42,8 +47,8 @@ pub use config::{Config, FileInfo, Masters};
 pub use error::{FsError, FsErrorKind};
 pub use log::replica::Lead;
 pub(crate) use masters::MastersServer;
+pub use records::history::Change;
 pub use sdfs::Sdfs;
 pub use server::FilesServer;
 
 pub(crate) use disk::{Disk, DiskRef, RealDisk, write_atomically};
-pub(crate) use records::record::INLINE_BYTES;

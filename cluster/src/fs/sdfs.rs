@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use rainstorm_engine::time::{ClockRef, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -18,14 +17,14 @@ use super::chunks::chunk::ChunkId;
 use super::chunks::holders::Chunks;
 use super::chunks::references::{Pins, References};
 use super::chunks::tidy::Catalogue;
-use super::config::{Config, FileInfo, Masters};
+use super::config::{Config, Masters};
 use super::error::{FsError, Result};
 use super::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
 use super::masters::{Lines, Network, Remote};
 use super::peers::Peers;
-use super::records::command::{Operation, Request};
-use super::records::record::{ChunkRef, Content, INLINE_BYTES, Record, cut, within};
-use super::records::table::{DirectoryListing, Table, check_condition};
+use super::records::command::{Operation, Request, RequestId};
+use super::records::record::{ChunkRef, INLINE_BYTES};
+use super::records::table::Table;
 use super::upload::{PutTarget, StoredChunk, Upload};
 use crate::raft::Group;
 use crate::ring::epoch::Epoch;
@@ -50,17 +49,14 @@ struct Inner {
     table: Arc<Table>,
     replica: Replica,
     network: Option<Arc<Network>>,
-    /// Files that other nodes read by themselves, by their etags, and when they asked last.
-    leases: Mutex<BTreeMap<Uuid, (Instant, Pins)>>,
+    /// The chunks of records that other nodes read by themselves, and when they asked last.
+    leases: Mutex<Leases>,
+    /// Held while the tail of a file is moved into chunks.
+    spilling: tokio::sync::Mutex<()>,
     runtime: Handle,
 }
 
-/// A file that is being read.
-pub(crate) struct Reading {
-    pub(crate) info: FileInfo,
-    pub(crate) range: Range<u64>,
-    pub(crate) bytes: BoxStream<'static, Result<Bytes>>,
-}
+type Leases = BTreeMap<Vec<ChunkId>, (Instant, Pins)>;
 
 impl Sdfs {
     /// Opens the files of a directory and recovers what was acknowledged. The current tokio
@@ -96,8 +92,18 @@ impl Sdfs {
             };
             let (replica, table) = Replica::open(replica, Arc::clone(&references), handle)?;
             let runtime = Handle::current();
-            let leases = Mutex::default();
-            Ok(Inner { config, chunks, references, table, replica, network, leases, runtime })
+            let (leases, spilling) = Default::default();
+            Ok(Inner {
+                config,
+                chunks,
+                references,
+                table,
+                replica,
+                network,
+                leases,
+                spilling,
+                runtime,
+            })
         });
         let inner = Arc::new(opened.await?);
         // Only chunks of writes that a crash cut off are not needed now.
@@ -136,37 +142,26 @@ impl Sdfs {
         &self.inner.config.clock
     }
 
-    /// Returns of what chunks a file is made.
-    ///
-    /// # Errors
-    /// `NotFound`.
-    pub(crate) fn chunks_of(&self, path: &str) -> Result<Vec<ChunkRef>> {
-        self.inner.table.with(path, |record| record.chunks().to_vec())
+    pub(super) fn table(&self) -> &Table {
+        &self.inner.table
     }
 
-    /// Returns the chunks of a range of a file that has this etag, for a node that reads them by itself, and
-    /// where in the file the first begins. They stay for a while, also where the file does not.
-    pub(crate) fn lend_chunks(
-        &self,
-        path: &str,
-        etag: &str,
-        range: &Range<u64>,
-    ) -> Option<(u64, Vec<ChunkRef>)> {
-        let lent = self.inner.table.with(path, |record| {
-            if record.chunks().is_empty() || record.etag_text() != etag {
-                return None;
-            }
-            let now = self.clock().instant();
-            let pin = || self.inner.references.pin(record.chunk_ids().copied().collect());
-            // A file is read in many pieces.
-            self.leases().entry(record.etag).or_insert_with(|| (now, pin())).0 = now;
-            let (start, chunks) = within(record.chunks(), range);
-            Some((start, chunks.to_vec()))
-        });
-        lent.ok()?
+    pub(super) fn spilling(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.spilling
     }
 
-    fn leases(&self) -> MutexGuard<'_, BTreeMap<Uuid, (Instant, Pins)>> {
+    /// Tells whether records may hold so many more bytes of content.
+    pub(super) fn has_inline_budget(&self, bytes: usize) -> bool {
+        self.table().inline_bytes() + bytes as u64 <= self.inner.config.inline_bytes_max
+    }
+
+    /// Keeps chunks that are pinned now for a while longer.
+    pub(super) fn lease(&self, chunks: Vec<ChunkId>) {
+        let pins = self.inner.references.pin(chunks.clone());
+        self.leases().insert(chunks, (self.clock().instant(), pins));
+    }
+
+    fn leases(&self) -> MutexGuard<'_, Leases> {
         self.inner.leases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -190,11 +185,7 @@ impl Sdfs {
         if size > INLINE_BYTES {
             self.catch_up().await?;
             // What cannot succeed should not write chunks first. The commit decides.
-            let current = self.inner.table.get(&target.path).ok();
-            let repeated = current.as_ref().is_some_and(|it| it.etag == target.request_id);
-            if !repeated {
-                check_condition(&target.path, current.as_deref(), &target.condition)?;
-            }
+            self.table().check(target.request_id, &target.path, &target.condition)?;
         }
         let mut upload = Upload::new(self.clone(), target);
         let pending = pieces.into_iter().flat_map(|piece| upload.push(piece)).collect::<Vec<_>>();
@@ -207,49 +198,8 @@ impl Sdfs {
         Upload::new(self.clone(), target)
     }
 
-    /// Returns what is known of a file.
-    ///
-    /// # Errors
-    /// `NotFound`.
-    pub(crate) fn info(&self, path: &str) -> Result<FileInfo> {
-        self.inner.table.with(path, |record| info(path, record))
-    }
-
-    /// Starts reading the range of a file that `choose` makes of what is known of it.
-    ///
-    /// # Errors
-    /// `NotFound`, and what `choose` returns.
-    pub(crate) fn read<E: From<FsError>>(
-        &self,
-        path: &str,
-        choose: impl FnOnce(&FileInfo) -> Result<Range<u64>, E>,
-    ) -> std::result::Result<Reading, E> {
-        let found = self.inner.table.with(path, |record| {
-            let pins = self.inner.references.pin(record.chunk_ids().copied().collect());
-            (Arc::clone(record), pins)
-        });
-        let (record, pins) = found?;
-        let info = info(path, &record);
-        let range = choose(&info)?;
-        let bytes = self.stream(&record, range.clone(), pins);
-        Ok(Reading { info, range, bytes })
-    }
-
-    /// Returns up to `limit` files below a directory whose paths come after `after`, in order.
-    pub(crate) fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Vec<FileInfo> {
-        let page = self.inner.table.page(prefix, after, limit);
-        page.into_iter().map(|(path, record)| info(&path, &record)).collect()
-    }
-
-    /// Lists what lies directly in a directory: files, and the paths of directories.
-    pub(crate) fn directory(&self, prefix: &str) -> (Vec<FileInfo>, Vec<String>) {
-        let DirectoryListing { files, directories } = self.inner.table.directory(prefix);
-        let files = files.into_iter().map(|(path, record)| info(&path, &record)).collect();
-        (files, directories)
-    }
-
     /// Removes a file; one that is not there is removed already.
-    pub(crate) async fn delete(&self, path: &str, id: Uuid) -> Result<()> {
+    pub(crate) async fn delete(&self, path: &str, id: RequestId) -> Result<()> {
         let operation = Operation::Delete { path: path.into() };
         self.submit(Request { id, operation }, Vec::new()).await
     }
@@ -261,7 +211,7 @@ impl Sdfs {
         to: &str,
         create: bool,
         remove: bool,
-        id: Uuid,
+        id: RequestId,
     ) -> Result<()> {
         let operation = Operation::Copy { from: from.into(), to: to.into(), create, remove };
         self.submit(Request { id, operation }, Vec::new()).await
@@ -300,33 +250,19 @@ impl Sdfs {
         blocking(&self.inner.runtime, check).await
     }
 
-    fn stream(
-        &self,
-        record: &Record,
-        range: Range<u64>,
-        pins: Pins,
-    ) -> BoxStream<'static, Result<Bytes>> {
-        let chunks = match &record.content {
-            Content::Inline(bytes) => {
-                let bytes = bytes.slice(range.start as usize..range.end as usize);
-                return stream::iter((!bytes.is_empty()).then_some(Ok(bytes))).boxed();
+    /// Finds out what the index chunks list that have not been read yet.
+    async fn read_indexes(&self) {
+        let references = &self.inner.references;
+        let read = |id| async move {
+            match self.chunks().read_index(id).await {
+                Ok(listed) => references.note_index(id, listed),
+                // Its owners warn of it.
+                Err(error) => tracing::debug!(error = %error, "no chunks are collected for now"),
             }
-            Content::Chunks(chunks) => chunks,
         };
-        let pins = Arc::new(pins);
-        let fs = self.clone();
-        stream::iter(cut(chunks, &range))
-            .map(move |(id, part)| {
-                let (fs, pins) = (fs.clone(), Arc::clone(&pins));
-                async move {
-                    let bytes = fs.chunks().get(id).await?;
-                    // The file's chunks stay until all of it was read.
-                    drop(pins);
-                    Ok(bytes.slice(part))
-                }
-            })
-            .buffered(2)
-            .boxed()
+        stream::iter(references.unread_indexes())
+            .for_each_concurrent(CONCURRENT_CHUNKS, read)
+            .await;
     }
 }
 
@@ -348,6 +284,7 @@ impl Catalogue for Sdfs {
     }
 
     async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>> {
+        self.read_indexes().await;
         Ok(self.inner.references.answer(&question))
     }
 
@@ -358,6 +295,7 @@ impl Catalogue for Sdfs {
             self.catch_up().await?;
             let now = self.clock().instant();
             self.leases().retain(|_, (asked, _)| now.since(*asked) <= LEASE);
+            self.read_indexes().await;
             return Ok(self.inner.references.unneeded(chunks));
         }
         let (leader, network) =
@@ -369,17 +307,6 @@ impl Catalogue for Sdfs {
 impl fmt::Debug for Sdfs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Sdfs").field("directory", &self.inner.config.directory).finish()
-    }
-}
-
-fn info(path: &str, record: &Record) -> FileInfo {
-    FileInfo {
-        path: path.to_owned(),
-        size: record.size,
-        last_modified_ms: record.last_modified_ms,
-        etag: record.etag_text(),
-        attributes: record.attributes.clone(),
-        chunks: record.chunks().len() as u64,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The gRPC service of a node's files.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use object_store::ObjectStore;
@@ -15,17 +16,24 @@ use super::chunks::wire::held_chunk;
 use super::client::attributes;
 use super::client::store::{SdfsStore, check_path};
 use super::client::wire::{
-    attributes_from_proto, attributes_to_proto, get_from_proto, info_to_proto, list_pages,
-    parse_path, pieces, status,
+    attributes_from_proto, attributes_to_proto, change_to_proto, get_from_proto, info_to_proto,
+    list_pages, parse_path, pieces, status,
 };
+use super::config::FileInfo;
 use super::error::FsError;
-use super::records::command::Condition;
+use super::reading::Lent;
+use super::records::command::{Condition, RequestId};
+use super::records::map::DirectoryListing;
 use super::records::record::etag_text;
 use super::sdfs::Sdfs;
 use super::upload::{PutTarget, Upload};
 
 /// Files per message of a listing.
 const PAGE_FILES: usize = 256;
+/// How long a put may send nothing that has all its bytes at hand. Until it expires it keeps chunks.
+const PUT_STALL_MAX: Duration = Duration::from_mins(1);
+/// How long one may whose bytes are still being made, as by a sink that gets few rows.
+const UPLOAD_STALL_MAX: Duration = Duration::from_hours(24);
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -51,15 +59,17 @@ impl Files for FilesServer {
         request: Request<Streaming<proto::PutRequest>>,
     ) -> Result<Response<proto::PutReply>, Status> {
         let mut parts = request.into_inner();
-        let Some(proto::put_request::Part::Header(header)) = next_part(&mut parts).await? else {
+        let first = self.next_part(&mut parts, PUT_STALL_MAX).await?;
+        let Some(proto::put_request::Part::Header(header)) = first else {
             return Err(Status::invalid_argument("a write starts with its header"));
         };
         if let Some(size) = header.size {
             self.fs.check_space(size).await.map_err(fs_status)?;
         }
+        let stall_max = if header.size.is_some() { PUT_STALL_MAX } else { UPLOAD_STALL_MAX };
         let mut upload = self.fs.upload(put_target(header)?);
         loop {
-            match next_part(&mut parts).await? {
+            match self.next_part(&mut parts, stall_max).await? {
                 Some(proto::put_request::Part::Data(bytes)) => store(&mut upload, bytes).await?,
                 Some(proto::put_request::Part::Commit(_)) => break,
                 Some(proto::put_request::Part::Header(_)) => {
@@ -95,13 +105,15 @@ impl Files for FilesServer {
         let range = proto::Bounds { start: result.range.start, end: result.range.end };
         let header = proto::GetHeader { info: Some(info), range: Some(range) };
         let header = proto::GetReply { part: Some(proto::get_reply::Part::Header(header)) };
-        let lent = result.meta.e_tag.as_deref().filter(|_| fetches);
-        let lent = lent.and_then(|etag| self.fs.lend_chunks(path.as_ref(), etag, &result.range));
-        if let Some((start, chunks)) = lent {
+        if let Some(etag) = result.meta.e_tag.as_deref().filter(|_| fetches)
+            && let Some(Lent { start, chunks, tail }) =
+                self.fs.lend(path.as_ref(), etag, &result.range).await
+        {
             let held = Held { chunks: chunks.iter().map(held_chunk).collect() };
             let part = proto::get_reply::Part::Chunks(proto::Lent { start, held: Some(held) });
-            let reply = proto::GetReply { part: Some(part) };
-            return Ok(Response::new(stream::iter([Ok(header), Ok(reply)]).boxed()));
+            let parts = std::iter::once(part).chain(pieces(tail).map(proto::get_reply::Part::Data));
+            let replies = stream::iter(parts).map(|part| Ok(proto::GetReply { part: Some(part) }));
+            return Ok(Response::new(stream::iter([Ok(header)]).chain(replies).boxed()));
         }
         let data = result.into_stream().map_err(|error| status(&error));
         let data = data.map_ok(|bytes| stream::iter(pieces(bytes).map(Ok))).try_flatten();
@@ -128,23 +140,54 @@ impl Files for FilesServer {
     ) -> Result<Response<Self::ListStream>, Status> {
         let request = request.into_inner();
         let prefix = parse_path(&request.prefix)?.to_string();
+        let (records, index) = self.fs.records().await.map_err(fs_status)?;
+        let pages = if request.delimiter {
+            let DirectoryListing { files, directories } = records.directory(&prefix);
+            let files: Vec<_> = files.into_iter().map(FileInfo::from).collect();
+            stream::iter(list_pages(&files, directories)).boxed()
+        } else {
+            let files = stream::iter(records.below(&prefix, &request.offset)).map(FileInfo::from);
+            // A listing of nothing has its index too.
+            let files = files.chunks(PAGE_FILES).chain(stream::iter([Vec::new()]));
+            files.flat_map(|files| stream::iter(list_pages(&files, Vec::new()))).boxed()
+        };
+        Ok(Response::new(pages.map(move |page| Ok(proto::ListReply { index, ..page })).boxed()))
+    }
+
+    async fn last_index(
+        &self,
+        _: Request<proto::LastIndexRequest>,
+    ) -> Result<Response<proto::LastIndexReply>, Status> {
+        let (_, index) = self.fs.records().await.map_err(fs_status)?;
+        Ok(Response::new(proto::LastIndexReply { index }))
+    }
+
+    type WatchStream = Replies<proto::WatchReply>;
+
+    async fn watch(
+        &self,
+        request: Request<proto::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        let proto::WatchRequest { path, after } = request.into_inner();
         self.fs.catch_up().await.map_err(fs_status)?;
-        if request.delimiter {
-            let (files, common_prefixes) = self.fs.directory(&prefix);
-            let pages = list_pages(&files, common_prefixes).into_iter().map(Ok);
-            return Ok(Response::new(stream::iter(pages).boxed()));
-        }
-        let after = (!request.offset.is_empty()).then_some(request.offset);
-        let fs = self.fs.clone();
-        let pages = stream::unfold(Some(after), move |after| {
-            let page = after.map(|after| {
-                let page = fs.list(&prefix, after.as_deref(), PAGE_FILES);
-                let last = page.get(PAGE_FILES - 1).map(|last| Some(last.path.clone()));
-                (stream::iter(list_pages(&page, Vec::new()).into_iter().map(Ok)), last)
-            });
-            std::future::ready(page)
+        let pages = self.fs.watch(parse_path(&path)?.as_ref().into(), after);
+        let replies = pages.map_ok(|(changes, index)| proto::WatchReply {
+            index,
+            changes: changes.into_iter().map(change_to_proto).collect(),
         });
-        Ok(Response::new(pages.flatten().boxed()))
+        Ok(Response::new(replies.map_err(fs_status).boxed()))
+    }
+
+    async fn append(
+        &self,
+        request: Request<proto::AppendRequest>,
+    ) -> Result<Response<proto::AppendReply>, Status> {
+        let request = request.into_inner();
+        let path = parse_path(&request.path)?;
+        check_path(&path).map_err(fs_status)?;
+        let id = request_id(&request.request_id, request.issued_after)?;
+        self.fs.append(path.as_ref(), request.data, id).await.map_err(fs_status)?;
+        Ok(Response::new(proto::AppendReply {}))
     }
 
     async fn delete(
@@ -153,7 +196,7 @@ impl Files for FilesServer {
     ) -> Result<Response<proto::DeleteReply>, Status> {
         let request = request.into_inner();
         let path = parse_path(&request.path)?;
-        let id = request_id(&request.request_id)?;
+        let id = request_id(&request.request_id, request.issued_after)?;
         self.fs.delete(path.as_ref(), id).await.map_err(fs_status)?;
         Ok(Response::new(proto::DeleteReply {}))
     }
@@ -181,18 +224,27 @@ impl FilesServer {
     ) -> Result<Response<proto::CopyReply>, Status> {
         let (from, to) = (parse_path(&request.from)?, parse_path(&request.to)?);
         check_path(&to).map_err(fs_status)?;
-        let id = request_id(&request.request_id)?;
+        let id = request_id(&request.request_id, request.issued_after)?;
         let (from, to) = (from.as_ref(), to.as_ref());
         let copied = self.fs.copy(from, to, request.create, remove, id).await;
         copied.map_err(fs_status)?;
         Ok(Response::new(proto::CopyReply {}))
     }
-}
 
-async fn next_part(
-    parts: &mut Streaming<proto::PutRequest>,
-) -> Result<Option<proto::put_request::Part>, Status> {
-    Ok(parts.message().await?.and_then(|request| request.part))
+    async fn next_part(
+        &self,
+        parts: &mut Streaming<proto::PutRequest>,
+        stall_max: Duration,
+    ) -> Result<Option<proto::put_request::Part>, Status> {
+        tokio::select! {
+            biased;
+            request = parts.message() => Ok(request?.and_then(|request| request.part)),
+            () = self.fs.clock().sleep(stall_max) => {
+                let text = format!("the write has expired: nothing came for {stall_max:?}");
+                Err(Status::deadline_exceeded(text))
+            }
+        }
+    }
 }
 
 async fn store(upload: &mut Upload, bytes: bytes::Bytes) -> Result<(), Status> {
@@ -202,15 +254,17 @@ async fn store(upload: &mut Upload, bytes: bytes::Bytes) -> Result<(), Status> {
     Ok(())
 }
 
-fn request_id(bytes: &[u8]) -> Result<Uuid, Status> {
-    Uuid::from_slice(bytes).map_err(|_| Status::invalid_argument("a request id has 16 bytes"))
+fn request_id(bytes: &[u8], issued_after: Option<u64>) -> Result<RequestId, Status> {
+    let uuid = Uuid::from_slice(bytes)
+        .map_err(|_| Status::invalid_argument("a request id has 16 bytes"))?;
+    Ok(RequestId { uuid, issued_after })
 }
 
 fn put_target(header: proto::PutHeader) -> Result<PutTarget, Status> {
     use proto::put_header::Condition as Asked;
     let path: Path = parse_path(&header.path)?;
     check_path(&path).map_err(fs_status)?;
-    let request_id = request_id(&header.request_id)?;
+    let request_id = request_id(&header.request_id, header.issued_after)?;
     let condition = match header.condition {
         Some(Asked::Create(true)) => Condition::Absent,
         Some(Asked::IfMatch(etag)) => Condition::Etag(etag),

@@ -8,18 +8,20 @@ use futures::future::BoxFuture;
 use uuid::Uuid;
 
 use super::chunks::chunk::CHUNK_BYTES;
+use super::chunks::index::{self, DIRECT_CHUNKS};
 use super::chunks::references::Pins;
 use super::error::{FsError, Result};
-use super::records::command::{Condition, Operation, Request};
-use super::records::record::{ChunkRef, Content, INLINE_BYTES, Record};
+use super::records::command::{Condition, Operation, Request, RequestId};
+use super::records::record::{ChunkList, ChunkRef, INLINE_BYTES, Record, length_of};
 use super::sdfs::Sdfs;
+use crate::raft::Term;
 
 /// What is to be written.
 #[derive(Debug, Clone)]
 pub(crate) struct PutTarget {
     pub(crate) path: Arc<str>,
     /// Becomes the etag; the same one twice is the same write.
-    pub(crate) request_id: Uuid,
+    pub(crate) request_id: RequestId,
     pub(crate) condition: Condition,
     pub(crate) attributes: Vec<(String, String)>,
 }
@@ -31,6 +33,55 @@ pub(crate) struct StoredChunk {
     pub(crate) pins: Pins,
 }
 
+/// Chunks that are stored for a request which is still to be submitted.
+#[derive(Debug)]
+pub(super) struct Staged {
+    fs: Sdfs,
+    /// In which this node led before the first was stored.
+    term: Option<Term>,
+    pins: Vec<Pins>,
+}
+
+impl Staged {
+    pub(super) fn new(fs: Sdfs) -> Self {
+        let term = fs.lead().borrow().own_term;
+        Self { fs, term, pins: Vec::new() }
+    }
+
+    fn keep(&mut self, stored: StoredChunk) -> ChunkRef {
+        self.pins.push(stored.pins);
+        stored.chunk
+    }
+
+    pub(super) async fn store(&mut self, bytes: Bytes) -> Result<ChunkRef> {
+        let stored = self.fs.store_chunk(vec![bytes]).await?;
+        Ok(self.keep(stored))
+    }
+
+    /// Returns what a record says of these chunks, and stores index chunks where they are many.
+    pub(super) async fn list(&mut self, mut chunks: Vec<ChunkRef>) -> Result<ChunkList> {
+        let is_indexed = chunks.len() > DIRECT_CHUNKS;
+        if is_indexed {
+            for index in index::encode(&std::mem::take(&mut chunks)) {
+                chunks.push(self.store(index).await?);
+            }
+        }
+        Ok(ChunkList { chunks: chunks.into(), is_indexed })
+    }
+
+    /// Has the request done that refers to the chunks.
+    ///
+    /// # Errors
+    /// `NotLeading` where another master has led meanwhile: it knew nothing of the pins, and may have had the chunks
+    /// collected. Else those of the request.
+    pub(super) async fn submit(&mut self, request: Request) -> Result<()> {
+        if !self.pins.is_empty() && self.fs.lead().borrow().own_term != self.term {
+            return Err(FsError::NotLeading);
+        }
+        self.fs.submit(request, std::mem::take(&mut self.pins)).await
+    }
+}
+
 /// A chunk on its way to disk.
 pub(crate) type PendingChunk = BoxFuture<'static, Result<()>>;
 
@@ -38,7 +89,7 @@ pub(crate) type PendingChunk = BoxFuture<'static, Result<()>>;
 /// that are swept.
 #[derive(Debug)]
 pub(crate) struct Upload {
-    fs: Sdfs,
+    staged: Staged,
     target: PutTarget,
     /// Bytes that do not fill a chunk yet.
     buffer: Vec<Bytes>,
@@ -49,7 +100,13 @@ pub(crate) struct Upload {
 
 impl Upload {
     pub(crate) fn new(fs: Sdfs, target: PutTarget) -> Self {
-        Self { fs, target, buffer: Vec::new(), buffered_bytes: 0, slots: Vec::new() }
+        Self {
+            staged: Staged::new(fs),
+            target,
+            buffer: Vec::new(),
+            buffered_bytes: 0,
+            slots: Vec::new(),
+        }
     }
 
     /// Takes the next bytes and returns the chunks that they fill. All must have been waited for
@@ -75,32 +132,24 @@ impl Upload {
     /// `Invalid` where a chunk was not waited for; `AlreadyExists` or `Precondition` where the
     /// condition does not hold; `Full`, `Io`, `Failed`.
     pub(crate) async fn complete(&mut self) -> Result<Uuid> {
-        let (content, size, pins) = if self.slots.is_empty() && self.buffered_bytes <= INLINE_BYTES
-        {
-            let content = std::mem::take(&mut self.buffer).concat();
-            let size = content.len() as u64;
-            self.fs.check_space(size).await?;
-            (Content::Inline(content.into()), size, Vec::new())
+        let PutTarget { path, request_id: id, condition, attributes } = self.target.clone();
+        let mut record = Record { etag: id.uuid, attributes, ..Record::default() };
+        let is_small = self.slots.is_empty() && self.buffered_bytes <= INLINE_BYTES;
+        if is_small && self.staged.fs.has_inline_budget(self.buffered_bytes) {
+            record.tail = std::mem::take(&mut self.buffer).concat().into();
+            record.size = record.tail.len() as u64;
+            self.staged.fs.check_space(record.size).await?;
         } else {
             if self.buffered_bytes > 0 {
                 self.cut_chunk().await?;
             }
-            self.take_chunks()?
-        };
-        let record = Record {
-            etag: self.target.request_id,
-            size,
-            // That of the command.
-            last_modified_ms: 0,
-            content,
-            attributes: std::mem::take(&mut self.target.attributes),
-        };
-        let path = Arc::clone(&self.target.path);
-        let condition = self.target.condition.clone();
-        let id = self.target.request_id;
+            let chunks = self.take_chunks()?;
+            record.size = length_of(&chunks);
+            record.chunks = self.staged.list(chunks).await?;
+        }
         let operation = Operation::Put { path, record, condition };
-        self.fs.submit(Request { id, operation }, pins).await?;
-        Ok(self.target.request_id)
+        self.staged.submit(Request { id, operation }).await?;
+        Ok(id.uuid)
     }
 
     fn cut_chunk(&mut self) -> PendingChunk {
@@ -108,7 +157,7 @@ impl Upload {
         self.buffered_bytes = 0;
         let slot = Arc::new(OnceLock::new());
         self.slots.push(Arc::clone(&slot));
-        let fs = self.fs.clone();
+        let fs = self.staged.fs.clone();
         Box::pin(async move {
             let stored = fs.store_chunk(pieces).await?;
             slot.set(stored).expect("a chunk is stored once");
@@ -116,18 +165,15 @@ impl Upload {
         })
     }
 
-    fn take_chunks(&mut self) -> Result<(Content, u64, Vec<Pins>)> {
+    fn take_chunks(&mut self) -> Result<Vec<ChunkRef>> {
         let mut chunks = Vec::with_capacity(self.slots.len());
-        let mut pins = Vec::with_capacity(self.slots.len());
         for slot in std::mem::take(&mut self.slots) {
             let stored = Arc::into_inner(slot).and_then(OnceLock::into_inner);
             let stored = stored.ok_or_else(|| {
                 FsError::Invalid(format!("part of {} was not stored", self.target.path))
             })?;
-            chunks.push(stored.chunk);
-            pins.push(stored.pins);
+            chunks.push(self.staged.keep(stored));
         }
-        let size = chunks.iter().map(|chunk| u64::from(chunk.length)).sum();
-        Ok((Content::Chunks(chunks.into()), size, pins))
+        Ok(chunks)
     }
 }

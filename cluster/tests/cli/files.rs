@@ -139,3 +139,36 @@ async fn a_master_that_cannot_be_reached_is_said_to_be_so() {
         assert!(!ran.stderr.contains("is a directory"), "{command:?}: {}", ran.stderr);
     }
 }
+
+#[tokio::test]
+async fn what_is_appended_is_shown_by_tail_as_it_comes() {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    // More than one append has, and more than is searched for a line at a time.
+    let long = "x".repeat(1_200_000);
+    std::fs::write(here.join("lines"), format!("first\n{long}\nlast\n")).unwrap();
+    assert_eq!(run(here, &["fs", "append", "lines", "/log"]).await.stderr, "");
+    assert!(
+        run(here, &["fs", "tail", "-n", "2", "/log"]).await.stdout == format!("{long}\nlast\n")
+    );
+    assert!(
+        run(here, &["fs", "tail", "-f", "/log"]).await.stderr.contains("no cluster is running")
+    );
+
+    let _master = crate::clusters::serving(here, &["master", "--listen", "127.0.0.1:0"]).await;
+    let mut tail =
+        crate::rainstorm(here, &["fs", "tail", "-f", "-n", "1", "/log"]).spawn().unwrap();
+    let mut lines = BufReader::new(tail.stdout.take().unwrap()).lines();
+    let mut next = async || lines.next_line().await.unwrap().unwrap();
+    assert_eq!(next().await, "last");
+    let mut append = crate::rainstorm(here, &["fs", "append", "-", "/log"]);
+    let mut append = append.stdin(std::process::Stdio::piped()).spawn().unwrap();
+    for (written, shown) in [("one\ntw", "one"), ("o\n", "two")] {
+        append.stdin.as_mut().unwrap().write_all(written.as_bytes()).await.unwrap();
+        assert_eq!(next().await, shown);
+    }
+    std::fs::write(here.join("lines"), "anew\n").unwrap();
+    run(here, &["fs", "put", "lines", "/log"]).await;
+    assert_eq!(next().await, "anew");
+}

@@ -55,8 +55,8 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
     }
     ring(here, &by, |rows| rows.len() == 5).await;
     ask(here, &["fs", "put", "large", "/large"], &by).await;
-    // What a node has not got at once it finds out by itself.
-    while missing(here, &by).await != [""; 5] {}
+    // What a node has not got at once it finds out by itself. Five chunks have the bytes, and one lists them.
+    while missing(here, &by).await != [""; 6] {}
 
     // A byte that is wrong on two of three disks is found, and mended.
     // Of three nodes one at least has a chunk.
@@ -64,17 +64,17 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
     let places = ["m", "a", "b", "c", "d"].map(|node| here.join(node).join(&chunk));
     for place in places.iter().filter(|place| place.exists()).take(2) {
         let mut bytes = std::fs::read(place).unwrap();
-        bytes[1000] ^= 1;
+        bytes[100] ^= 1;
         std::fs::write(place, bytes).unwrap();
     }
     let checked = ask(here, &["fs", "fsck"], &by).await;
-    assert!(checked.starts_with("1 files in 5 chunks, of which 1 are on fewer"), "{checked}");
+    assert!(checked.starts_with("1 files in 6 chunks, of which 1 are on fewer"), "{checked}");
     while !ask(here, &["fs", "fsck"], &by).await.contains("of which 0 are") {}
 
     ask(here, &["decommission", "a"], &by).await;
     ring(here, &by, |rows| rows.iter().any(|row| row[..2] == ["a", "leaving"] && row[4] == "0"))
         .await;
-    while missing(here, &by).await != [""; 5] {}
+    while missing(here, &by).await != [""; 6] {}
     for worker in &mut workers[1..3] {
         worker.kill().await.unwrap();
     }

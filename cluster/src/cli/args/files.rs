@@ -11,6 +11,8 @@ Examples:
   rainstorm fs put flights.csv /input/flights.csv
   rainstorm fs ls -r /
   rainstorm fs cat /input/flights.csv | head
+  date | rainstorm fs append - /notes.txt
+  rainstorm fs tail -f /notes.txt
   rainstorm fs get -r '/output/2001-*' results
   rainstorm fs mv /output/old /archive/
 Paths are those of sdfs:// URLs. While a process holds the data directory it is asked; without
@@ -66,6 +68,24 @@ pub(crate) enum FsCommand {
         /// Fail where the file exists
         #[arg(long)]
         create: bool,
+    },
+    /// Add a local file at the end of one in the cluster; lines of several writers are not mixed
+    Append {
+        /// The local file; - is standard input, of which lines are added as they come
+        local: PathBuf,
+        /// The file in the cluster, which is made where there is none
+        path: String,
+    },
+    /// Write the last lines of a file to standard output
+    Tail {
+        /// A file
+        path: String,
+        /// How many lines
+        #[arg(short = 'n', long, value_name = "N", default_value = "10")]
+        lines: usize,
+        /// Go on with what is appended, and with a file that takes its place
+        #[arg(short, long)]
+        follow: bool,
     },
     /// Copy files out of the cluster
     Get {

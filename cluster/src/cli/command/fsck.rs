@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use futures::stream::TryStreamExt as _;
-use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_proto::chunks::HeldChunk;
 
@@ -13,7 +11,7 @@ use crate::cli::Context;
 use crate::cli::args::FsTarget;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
-use crate::fs::INLINE_BYTES;
+use crate::fs::RemoteStore;
 
 /// Chunks that are read at a time, on all nodes.
 const CHUNKS_TOGETHER: usize = 256;
@@ -32,19 +30,17 @@ struct Found {
 /// # Errors
 /// Where part of a file is nowhere.
 pub(super) async fn check(
-    store: &dyn ObjectStore,
+    store: &RemoteStore,
     path: &Path,
     target: &FsTarget,
     context: &Context,
 ) -> Result<()> {
     let mut known = Known::of(&target.into(), context).await?;
     let mut found = Found::default();
-    let mut files = store.list(Some(path));
-    while let Some(file) = files.try_next().await? {
-        if file.size > INLINE_BYTES as u64 {
-            let chunks = known.chunks_of(file.location.as_ref()).await?;
-            found.files.insert(file.location.to_string(), chunks);
-        }
+    let (files, _) = store.list_at_index(path).await?;
+    for file in files.into_iter().filter(|file| file.chunks > 0) {
+        let chunks = known.chunks_of(&file.path).await?;
+        found.files.insert(file.path, chunks);
     }
     let chunks: BTreeMap<Bytes, HeldChunk> =
         found.files.values().flatten().map(|chunk| (chunk.hash.clone(), chunk.clone())).collect();

@@ -1,6 +1,9 @@
 //! The files as an `object_store`, in the process that has them and over gRPC.
 
 pub(crate) mod attributes;
+mod changes;
+mod listing;
+mod multipart;
 pub(crate) mod remote;
 pub(crate) mod routed;
 pub(crate) mod store;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,32 +12,35 @@ use object_store::path::Path;
 use object_store::{
     CopyMode, CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult,
     MultipartUpload, ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
-    PutResult, RenameOptions, RenameTargetMode, Result, UploadPart,
+    PutResult, RenameOptions, RenameTargetMode, Result,
 };
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_engine::time::{Clock as _, Instant, SystemClock};
 use rainstorm_proto::files as proto;
 use rainstorm_proto::files::files_client::FilesClient;
-use tokio::sync::{mpsc, oneshot};
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 use super::attributes;
+use super::multipart::RemoteUpload;
 use super::store::meta;
 use super::wire::{
-    attributes_to_proto, error, get_to_proto, info_from_proto, outcome_unknown, pieces,
+    attributes_to_proto, error, get_to_proto, info_from_proto, is_transient, outcome_unknown,
+    pieces,
 };
 use crate::deadline::Connection;
 use crate::dial::{Caller, Route};
 use crate::fs::error::{FsError, FsErrorKind};
 use crate::fs::records::record::{ChunkRef, cut, etag_text};
 use crate::fs::{ChunkId, Chunks, FileInfo};
+use crate::key::ClusterKey;
 
-type PutPart = proto::put_request::Part;
+pub(super) type PutPart = proto::put_request::Part;
 
 /// Time between two tries to reach whoever leads.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How often that is tried: an election takes some seconds.
-const TRIES: usize = 100;
+/// For how long after the first failure that is tried: an election takes some seconds.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// For how long requests are issued after the same index of the log. They expire that much sooner.
+const INDEX_LIFETIME: Duration = Duration::from_secs(1);
 /// Chunks that are fetched at a time.
 const CHUNKS_AHEAD: usize = 2;
 
@@ -45,9 +48,11 @@ const CHUNKS_AHEAD: usize = 2;
 /// answer is lost is settled by reading back. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct RemoteStore {
-    route: Route,
+    pub(super) route: Route,
     /// The way to chunks, where this node has one.
     chunks: Option<Chunks>,
+    /// An index that the log has reached, and when that was asked.
+    known_index: Arc<Mutex<(u64, Instant)>>,
 }
 
 impl RemoteStore {
@@ -63,10 +68,20 @@ impl RemoteStore {
         Ok(Self::new(route))
     }
 
+    /// Makes the interface to whichever leads of the masters at some addresses.
+    ///
+    /// # Errors
+    /// `Invalid` where there is no first address, or it is none.
+    pub fn of_masters(addresses: Vec<String>, key: Option<ClusterKey>) -> Result<Self, FsError> {
+        let first = addresses.first().cloned().unwrap_or_default();
+        let route = Route::to_one_of(addresses, Caller::of_command(key), &first);
+        route.map(Self::new).map_err(|error| FsError::Invalid(format!("address {first}: {error}")))
+    }
+
     /// Makes the interface to the node that a route leads to. Where it leads elsewhere later, so does this.
     #[must_use]
     pub fn new(route: Route) -> Self {
-        Self { route, chunks: None }
+        Self { route, chunks: None, known_index: Arc::new(Mutex::new((0, Instant::MIN))) }
     }
 
     /// Has it read chunks where they are.
@@ -77,16 +92,15 @@ impl RemoteStore {
 
     /// Asks the node; where another one leads meanwhile, that. Whatever is asked may be asked twice. Returns
     /// with an error who was asked last.
-    async fn ask<T, F>(
+    pub(super) async fn ask<T, F>(
         &self,
         call: impl Fn(FilesClient<Connection>) -> F,
     ) -> Result<T, (Status, Arc<str>)>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut tries = if self.route.changes() { TRIES } else { 1 };
+        let mut deadline = if self.route.changes() { Instant::MAX } else { Instant::MIN };
         loop {
-            tries -= 1;
             let (node, channel) = self.route.get();
             let answer = tokio::select! {
                 answer = call(FilesClient::new(channel)) => answer,
@@ -94,13 +108,34 @@ impl RemoteStore {
             };
             match answer {
                 Ok(reply) => return Ok(reply.into_inner()),
-                Err(status) if tries > 0 && status.code() == Code::Unavailable => {
-                    SystemClock.sleep(RETRY_INTERVAL).await;
-                    self.route.look().await;
+                Err(status) if is_transient(&status) && SystemClock.instant() < deadline => {
+                    deadline = deadline.min(SystemClock.instant() + RETRY_TIMEOUT);
+                    self.look_again().await;
                 }
                 Err(status) => return Err((status, node)),
             }
         }
+    }
+
+    /// Waits a little, and finds out who leads then.
+    pub(super) async fn look_again(&self) {
+        SystemClock.sleep(RETRY_INTERVAL).await;
+        self.route.look().await;
+    }
+
+    /// Returns the index by which a new request expires; `None` where requests are never sent again.
+    pub(super) async fn issued_after(&self) -> Result<Option<u64>> {
+        if !self.route.changes() {
+            return Ok(None);
+        }
+        let known = || self.known_index.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut index, asked) = *known();
+        let now = SystemClock.instant();
+        if now.since(asked) > INDEX_LIFETIME {
+            index = self.last_index().await?;
+            *known() = (index, now);
+        }
+        Ok(Some(index))
     }
 
     /// Returns what is known of a file, with more detail than `object_store` has.
@@ -124,6 +159,7 @@ impl RemoteStore {
 
     async fn copy_or_move(&self, request: proto::CopyRequest, remove: bool) -> Result<()> {
         let (from, to) = (Path::parse(&request.from)?, Path::parse(&request.to)?);
+        let request = proto::CopyRequest { issued_after: self.issued_after().await?, ..request };
         let copied =
             self.ask(|mut client| {
                 let request = request.clone();
@@ -136,7 +172,7 @@ impl RemoteStore {
     }
 
     /// Reads back whether a write whose answer was lost has been applied.
-    async fn settle(
+    pub(super) async fn settle(
         &self,
         path: &Path,
         etag: &str,
@@ -150,41 +186,6 @@ impl RemoteStore {
         }
         Err(error(status, node, path, path))
     }
-
-    fn list_stream(&self, request: proto::ListRequest) -> BoxStream<'static, Result<ListPage>> {
-        let store = self.clone();
-        let listing = async move {
-            let path = Path::parse(&request.prefix)?;
-            let replies = store.ask(|mut client| {
-                let request = request.clone();
-                async move { client.list(request).await }
-            });
-            let replies =
-                replies.await.map_err(|(status, node)| error(&status, &node, &path, &path))?;
-            let node = store.route.get().0;
-            Ok::<_, Error>(replies.map_err(move |status| error(&status, &node, &path, &path)))
-        };
-        stream::once(listing)
-            .try_flatten()
-            .map(|reply: Result<proto::ListReply>| {
-                let reply = reply?;
-                let files = reply.files.into_iter().map(info_from_proto);
-                Ok(ListPage {
-                    objects: files.map(|info| meta(&info)).collect::<Result<_>>()?,
-                    common_prefixes: reply
-                        .common_prefixes
-                        .into_iter()
-                        .map(|path| Ok(Path::parse(path)?))
-                        .collect::<Result<_>>()?,
-                })
-            })
-            .boxed()
-    }
-}
-
-struct ListPage {
-    objects: Vec<ObjectMeta>,
-    common_prefixes: Vec<Path>,
 }
 
 impl fmt::Display for RemoteStore {
@@ -212,6 +213,7 @@ impl ObjectStore for RemoteStore {
         };
         let mut header = put_header(location, &options.attributes)?;
         header.condition = condition;
+        header.issued_after = self.issued_after().await?;
         header.size = Some(payload.content_length() as u64);
         let etag = etag_of(&header);
         let data = payload.into_iter().flat_map(pieces).map(PutPart::Data);
@@ -296,8 +298,9 @@ impl ObjectStore for RemoteStore {
             let store = store.clone();
             async move {
                 let location = location?;
-                let request_id = request_id();
-                let request = proto::DeleteRequest { path: location.to_string(), request_id };
+                let (request_id, issued_after) = (request_id(), store.issued_after().await?);
+                let request =
+                    proto::DeleteRequest { path: location.to_string(), request_id, issued_after };
                 let deleted = store.ask(|mut client| {
                     let request = request.clone();
                     async move { client.delete(request).await }
@@ -321,30 +324,11 @@ impl ObjectStore for RemoteStore {
         prefix: Option<&Path>,
         offset: &Path,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        let request = proto::ListRequest {
-            prefix: prefix.map(ToString::to_string).unwrap_or_default(),
-            offset: offset.to_string(),
-            delimiter: false,
-        };
-        self.list_stream(request)
-            .map_ok(|page| stream::iter(page.objects.into_iter().map(Ok)))
-            .try_flatten()
-            .boxed()
+        self.files_after(prefix.map_or("", Path::as_ref), offset.as_ref())
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        let request = proto::ListRequest {
-            prefix: prefix.map(ToString::to_string).unwrap_or_default(),
-            offset: String::new(),
-            delimiter: true,
-        };
-        let mut result = ListResult { common_prefixes: Vec::new(), objects: Vec::new() };
-        let mut pages = self.list_stream(request);
-        while let Some(page) = pages.try_next().await? {
-            result.objects.extend(page.objects);
-            result.common_prefixes.extend(page.common_prefixes);
-        }
-        Ok(result)
+        self.directory(prefix.map_or("", Path::as_ref)).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
@@ -379,10 +363,10 @@ fn fetched(
 
 fn copy_request(from: &Path, to: &Path, create: bool) -> proto::CopyRequest {
     let (from, to) = (from.to_string(), to.to_string());
-    proto::CopyRequest { from, to, create, request_id: request_id() }
+    proto::CopyRequest { from, to, create, request_id: request_id(), issued_after: None }
 }
 
-fn request_id() -> Bytes {
+pub(super) fn request_id() -> Bytes {
     Bytes::copy_from_slice(crate::identity::unique_id().as_bytes())
 }
 
@@ -393,97 +377,15 @@ fn put_header(location: &Path, attributes: &object_store::Attributes) -> Result<
         condition: None,
         attributes: attributes_to_proto(&attributes::to_pairs(attributes)?),
         size: None,
+        issued_after: None,
     })
 }
 
-fn etag_of(header: &proto::PutHeader) -> String {
+pub(super) fn etag_of(header: &proto::PutHeader) -> String {
     let id = uuid::Uuid::from_slice(&header.request_id).expect("a request id has 16 bytes");
     etag_text(id)
 }
 
-fn bad_answer(reason: &str) -> Error {
+pub(super) fn bad_answer(reason: &str) -> Error {
     FsError::Remote { kind: FsErrorKind::Retry, reason: reason.to_owned() }.into()
-}
-
-/// A write in progress: one call of Put, fed by the parts in the order in which they were made.
-/// Its queue is bounded by the parts that the caller lets wait.
-struct RemoteUpload {
-    store: RemoteStore,
-    node: Arc<str>,
-    path: Path,
-    etag: String,
-    parts: Option<mpsc::UnboundedSender<(PutPart, oneshot::Sender<()>)>>,
-    answer: Option<tokio::task::JoinHandle<Result<proto::PutReply, Status>>>,
-}
-
-impl fmt::Debug for RemoteUpload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RemoteUpload").field("path", &self.path).finish_non_exhaustive()
-    }
-}
-
-impl RemoteUpload {
-    fn start(store: RemoteStore, path: Path, header: proto::PutHeader) -> Self {
-        let etag = etag_of(&header);
-        let (parts, queue) = mpsc::unbounded_channel::<(PutPart, oneshot::Sender<()>)>();
-        let header = stream::iter([proto::PutRequest { part: Some(PutPart::Header(header)) }]);
-        let rest = UnboundedReceiverStream::new(queue).map(|(part, taken)| {
-            // The connection takes a part only when it has room for it.
-            let _ = taken.send(());
-            proto::PutRequest { part: Some(part) }
-        });
-        let (node, channel) = store.route.get();
-        let mut client = FilesClient::new(channel);
-        let answer = tokio::spawn(async move {
-            client.put(header.chain(rest)).await.map(tonic::Response::into_inner)
-        });
-        Self { store, node, path, etag, parts: Some(parts), answer: Some(answer) }
-    }
-
-    fn send(&mut self, part: PutPart) -> oneshot::Receiver<()> {
-        let (taken, wait) = oneshot::channel();
-        if let Some(parts) = &self.parts {
-            // Where the call has ended, the waiting fails and complete tells why.
-            let _ = parts.send((part, taken));
-        }
-        wait
-    }
-}
-
-#[async_trait]
-impl MultipartUpload for RemoteUpload {
-    fn put_part(&mut self, data: PutPayload) -> UploadPart {
-        let data = data.into_iter().flat_map(pieces).collect::<Vec<_>>();
-        let waits = data.into_iter().map(|piece| self.send(PutPart::Data(piece)));
-        let waits = waits.collect::<Vec<_>>();
-        Box::pin(async move {
-            for wait in waits {
-                // A call that ended early tells why at the end.
-                let _ = wait.await;
-            }
-            Ok(())
-        })
-    }
-
-    async fn complete(&mut self) -> Result<PutResult> {
-        let commit = self.send(PutPart::Commit(proto::PutCommit {}));
-        drop((commit, self.parts.take()));
-        let answer = self.answer.take().ok_or_else(|| bad_answer("the upload has ended"))?;
-        match answer.await? {
-            Ok(reply) => Ok(PutResult { e_tag: Some(reply.etag), version: None }),
-            Err(status) => {
-                let failed = (status, Arc::clone(&self.node));
-                self.store.settle(&self.path, &self.etag, &failed).await
-            }
-        }
-    }
-
-    async fn abort(&mut self) -> Result<()> {
-        // Without its commit the call ends and leaves nothing.
-        self.parts = None;
-        if let Some(answer) = self.answer.take() {
-            let _ = answer.await;
-        }
-        Ok(())
-    }
 }

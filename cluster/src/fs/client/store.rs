@@ -16,14 +16,11 @@ use object_store::{
 
 use super::attributes;
 use crate::fs::error::FsError;
-use crate::fs::records::command::Condition;
+use crate::fs::records::command::{Condition, RequestId};
+use crate::fs::records::map::DirectoryListing;
 use crate::fs::records::record::etag_text;
 use crate::fs::upload::{PutTarget, Upload};
 use crate::fs::{FileInfo, Sdfs};
-use crate::identity::unique_id;
-
-/// Files that a listing takes from the table at a time.
-const PAGE_FILES: usize = 1024;
 
 /// The files of this process's node. Etags are unique per write; an update of a file that is
 /// missing is `Precondition`; deleting one that is missing succeeds.
@@ -37,6 +34,12 @@ impl SdfsStore {
     #[must_use]
     pub fn new(fs: Sdfs) -> Self {
         Self { fs }
+    }
+
+    /// Adds bytes at the end of a file, as [`RemoteStore::append`](crate::fs::RemoteStore::append) does.
+    pub(crate) async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
+        check_path(path)?;
+        Ok(self.fs.append(path.as_ref(), data, RequestId::unique()).await?)
     }
 }
 
@@ -103,7 +106,7 @@ impl ObjectStore for SdfsStore {
             let fs = fs.clone();
             async move {
                 let location = location?;
-                fs.delete(location.as_ref(), unique_id()).await?;
+                fs.delete(location.as_ref(), RequestId::unique()).await?;
                 Ok(location)
             }
         };
@@ -123,27 +126,28 @@ impl ObjectStore for SdfsStore {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.fs.catch_up().await?;
-        let (files, directories) = self.fs.directory(prefix.map_or("", Path::as_ref));
+        let (records, _) = self.fs.records().await?;
+        let DirectoryListing { files, directories } =
+            records.directory(prefix.map_or("", Path::as_ref));
         Ok(ListResult {
             common_prefixes: directories
                 .into_iter()
                 .map(|path| Ok(Path::parse(path)?))
                 .collect::<Result<_>>()?,
-            objects: files.iter().map(meta).collect::<Result<_>>()?,
+            objects: files.into_iter().map(|file| meta(&file.into())).collect::<Result<_>>()?,
         })
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
         let create = matches!(options.mode, CopyMode::Create);
         check_path(to)?;
-        Ok(self.fs.copy(from.as_ref(), to.as_ref(), create, false, unique_id()).await?)
+        Ok(self.fs.copy(from.as_ref(), to.as_ref(), create, false, RequestId::unique()).await?)
     }
 
     async fn rename_opts(&self, from: &Path, to: &Path, options: RenameOptions) -> Result<()> {
         let create = matches!(options.target_mode, RenameTargetMode::Create);
         check_path(to)?;
-        Ok(self.fs.copy(from.as_ref(), to.as_ref(), create, true, unique_id()).await?)
+        Ok(self.fs.copy(from.as_ref(), to.as_ref(), create, true, RequestId::unique()).await?)
     }
 }
 
@@ -155,20 +159,12 @@ impl SdfsStore {
     ) -> BoxStream<'static, Result<ObjectMeta>> {
         let fs = self.fs.clone();
         let prefix = prefix.map(ToString::to_string).unwrap_or_default();
-        let after = offset.map(ToString::to_string);
-        let pages = stream::unfold(Some(after), move |after| {
-            let page = after.map(|after| {
-                let page = fs.list(&prefix, after.as_deref(), PAGE_FILES);
-                let last = page.get(PAGE_FILES - 1).map(|last| Some(last.path.clone()));
-                (page, last)
-            });
-            std::future::ready(page)
-        });
-        let files = pages.flat_map(|page| stream::iter(page).map(|info| meta(&info)));
-        let fs = self.fs.clone();
+        let after = offset.map(ToString::to_string).unwrap_or_default();
         let listing = async move {
-            fs.catch_up().await?;
-            Ok::<_, Error>(files)
+            let (records, _) = fs.records().await?;
+            Ok::<_, Error>(
+                stream::iter(records.below(&prefix, &after)).map(|file| meta(&file.into())),
+            )
         };
         stream::once(listing).try_flatten().boxed()
     }
@@ -204,7 +200,7 @@ fn target(
     check_path(location)?;
     Ok(PutTarget {
         path: location.as_ref().into(),
-        request_id: unique_id(),
+        request_id: RequestId::unique(),
         condition,
         attributes: attributes::to_pairs(attributes)?,
     })

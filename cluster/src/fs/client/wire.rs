@@ -7,8 +7,8 @@ use prost::Message as _;
 use rainstorm_proto::files as proto;
 use tonic::{Code, Status};
 
-use crate::fs::FileInfo;
 use crate::fs::error::{FsError, FsErrorKind};
+use crate::fs::{Change, FileInfo};
 
 pub(crate) fn attributes_to_proto(attributes: &[(String, String)]) -> Vec<proto::Attribute> {
     let attribute = |(name, value): &(String, String)| proto::Attribute {
@@ -42,6 +42,15 @@ pub(crate) fn info_from_proto(info: proto::FileInfo) -> FileInfo {
         attributes: attributes_from_proto(info.attributes),
         chunks: info.chunks,
     }
+}
+
+pub(crate) fn change_to_proto(Change { index, path, written }: Change) -> proto::Change {
+    let written = written.map(|range| proto::Bounds { start: range.start, end: range.end });
+    proto::Change { index, path: path.to_string(), written }
+}
+
+pub(crate) fn change_from_proto(proto::Change { index, path, written }: proto::Change) -> Change {
+    Change { index, path: path.into(), written: written.map(|bounds| bounds.start..bounds.end) }
 }
 
 pub(crate) fn get_to_proto(path: &Path, options: &GetOptions) -> proto::GetRequest {
@@ -140,7 +149,7 @@ pub(crate) fn error(status: &Status, node: &str, path: &Path, existing: &Path) -
             let kind = match code {
                 Code::InvalidArgument | Code::OutOfRange => FsErrorKind::Invalid,
                 Code::DataLoss => FsErrorKind::Data,
-                Code::ResourceExhausted => FsErrorKind::Unavailable,
+                Code::ResourceExhausted | Code::Unavailable => FsErrorKind::Unavailable,
                 _ => FsErrorKind::Retry,
             };
             Error::Generic { store: "SDFS", source: Box::new(remote(kind)) }
@@ -158,6 +167,12 @@ pub(crate) fn outcome_unknown(status: &Status) -> bool {
             | Code::DeadlineExceeded
             | Code::Internal
     )
+}
+
+/// Tells whether a master was lost or does not lead, so that another one may answer.
+pub(crate) fn is_transient(status: &Status) -> bool {
+    let is_of_connection = std::error::Error::source(status).is_some();
+    status.code() == Code::Unavailable || (is_of_connection && outcome_unknown(status))
 }
 
 /// Cuts a listing into messages, the size of which is bounded as that of a file's pieces is.

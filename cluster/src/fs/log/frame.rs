@@ -17,7 +17,8 @@ use crate::fs::error::{FsError, Result};
 pub(crate) const HEADER_BYTES: usize = 36;
 const FRAME_BYTES: usize = 20;
 const MARKER: [u8; 4] = *b"RSfr";
-const VERSION: u16 = 1;
+/// The second has appends and index chunks.
+const VERSION: u16 = 2;
 
 /// What kind of file it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

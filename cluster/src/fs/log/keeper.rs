@@ -337,7 +337,7 @@ impl Keeper {
                     Err(error) => return self.give_up(&error),
                 },
             };
-            let outcomes = self.table.apply(command);
+            let outcomes = self.table.apply(at.index, command);
             for (reply, outcome) in replies.into_iter().zip(outcomes) {
                 // A caller that went away does not need its answer.
                 let _ = reply.send(outcome);

@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::fs::chunks::wire::{epoch as epoch_from_wire, epoch_to_wire};
 use crate::fs::error::{FsError, Result};
+use crate::fs::records::recent::Answered;
 use crate::fs::records::table::State;
 use crate::raft::{Ballot, Entry, Group, Position, Saved, wire};
 
@@ -26,7 +27,7 @@ impl Known {
     /// Returns the frames of a snapshot: the records, and last all else.
     pub(crate) fn into_frames(self) -> impl Iterator<Item = proto::Frame> {
         let end = self.end();
-        let mut records = self.state.records.into_iter();
+        let mut records = self.state.records.files();
         let next = move || {
             let (mut frame, mut bytes) = (proto::Frame::default(), 0);
             while bytes < FRAME_BYTES
@@ -45,10 +46,17 @@ impl Known {
     /// Returns all but the records.
     fn end(&self) -> proto::Frame {
         let Self { state, saved } = self;
-        let request = |(id, at_ms)| proto::Request { id: wire::bytes(id), at_ms };
+        let request = |Answered { id, index, at_ms, outcome }| proto::Request {
+            id: wire::bytes(id),
+            index,
+            at_ms,
+            outcome: outcome.into(),
+        };
         let base = proto::Base {
             at: Some(saved.base.into()),
             group: Some((&saved.group).into()),
+            applied: state.index,
+            forgotten: state.recent.forgotten,
             now_ms: state.now_ms,
             passed_ms: state.passed_ms,
             requests: state.recent.iter().map(request).collect(),
@@ -112,10 +120,14 @@ impl Replay {
                 let epoch = epoch_from_wire(epoch).ok_or_else(|| damaged("an epoch is none"))?;
                 state.epoch = epoch.into();
             }
-            for proto::Request { id, at_ms } in base.requests {
-                let id = Uuid::from_slice(&id).map_err(|_| damaged("a request has no id"))?;
+            (state.index, state.recent.forgotten) = (base.applied, base.forgotten);
+            for request in base.requests {
+                let id =
+                    Uuid::from_slice(&request.id).map_err(|_| damaged("a request has no id"))?;
                 // Versions before wrote the time of day.
-                state.recent.note(id, at_ms.min(state.passed_ms));
+                let at_ms = request.at_ms.min(state.passed_ms);
+                let (index, outcome) = (request.index, request.outcome());
+                state.recent.note(Answered { id, index, at_ms, outcome });
             }
         }
         saved.ballot = ballot.map_or(saved.ballot, Into::into);

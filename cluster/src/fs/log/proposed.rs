@@ -8,7 +8,6 @@ use super::replica::Reply;
 use crate::fs::chunks::references::Pins;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Command, Operation, Request};
-use crate::fs::records::record::Content;
 use crate::raft::{Index, Position};
 
 /// Requests that wait for their entry to be decided.
@@ -72,10 +71,8 @@ pub(super) fn answer(replies: Vec<Reply>, outcome: &Result<()>) {
 /// Returns how much of an entry a request takes, roughly.
 pub(super) fn size_of_request(request: &Request) -> usize {
     match &request.operation {
-        Operation::Put { record, .. } => match &record.content {
-            Content::Inline(bytes) => bytes.len(),
-            Content::Chunks(chunks) => size_of_val::<[_]>(chunks),
-        },
+        Operation::Put { record, .. } => record.tail.len(),
+        Operation::Append { data, .. } => data.len(),
         _ => 0,
     }
 }

@@ -1,7 +1,5 @@
 //! Logs that are cut, damaged, old, and replaced.
 
-use bytes::Bytes;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,22 +18,14 @@ use super::snapshot::numbered;
 use crate::fs::disk::{DiskRef, RealDisk};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Condition, Operation, Request};
-use crate::fs::records::record::{Content, Record};
+use crate::fs::records::record::Record;
 use crate::fs::records::table::Table;
 use crate::raft::Group;
 
 /// Records as they were asked for, once each.
 fn put(path: &str, content: &'static str) -> Request {
-    let id = crate::identity::unique_id();
-    let record = Record {
-        etag: id,
-        size: content.len() as u64,
-        last_modified_ms: 0,
-        content: Content::Inline(Bytes::from_static(content.as_bytes())),
-        attributes: Vec::new(),
-    };
-    let condition = Condition::Always;
-    Request { id, operation: Operation::Put { path: path.into(), record, condition } }
+    let (record, condition) = (Record::inline(content), Condition::Always);
+    Request::new(Operation::Put { path: path.into(), record, condition })
 }
 
 fn disk() -> DiskRef {
@@ -58,10 +48,11 @@ fn open_with(directory: &Path, snapshot_after_bytes: u64) -> Result<(Replica, Ar
 
 fn open(directory: &Path) -> Result<(Replica, Vec<String>)> {
     let (replica, table) = open_with(directory, u64::MAX)?;
-    let contents = table.copy().records.into_iter().map(|(path, record)| match &record.content {
-        Content::Inline(bytes) => format!("{path}={}", String::from_utf8_lossy(bytes)),
-        Content::Chunks(_) => path.to_string(),
-    });
+    let contents = table
+        .copy()
+        .records
+        .files()
+        .map(|(path, record)| format!("{path}={}", String::from_utf8_lossy(&record.tail)));
     Ok((replica, contents.collect()))
 }
 

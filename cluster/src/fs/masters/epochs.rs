@@ -48,7 +48,7 @@ impl Sdfs {
     async fn begin_epoch(&self, epoch: Epoch) -> Result<()> {
         let (number, nodes) = (epoch.number, epoch.nodes.len());
         let operation = Operation::Epoch(epoch);
-        self.submit(Request { id: crate::identity::unique_id(), operation }, Vec::new()).await?;
+        self.submit(Request::new(operation), Vec::new()).await?;
         tracing::info!(epoch = number, nodes, "other nodes have chunks from now on");
         // Chunks may have to move.
         self.chunks().ring_bell();

@@ -92,7 +92,7 @@ impl Masters for MastersServer {
         request: Request<proto::LocateRequest>,
     ) -> Result<Response<proto::LocateReply>, Status> {
         self.0.catch_up().await.map_err(fs_status)?;
-        let located = self.0.chunks_of(&request.into_inner().path).map_err(fs_status)?;
+        let located = self.0.chunks_of(&request.into_inner().path).await.map_err(fs_status)?;
         Ok(Response::new(proto::LocateReply { chunks: located.iter().map(held_chunk).collect() }))
     }
 

@@ -192,7 +192,7 @@ impl Cluster {
             fs.chunks().holds(&chunk.id) == owns
         };
         self.all().all(|it| {
-            let chunks = it.fs.chunks_of(path).unwrap();
+            let chunks = it.fs.table().get(path).unwrap().0.chunks.chunks.clone();
             !chunks.is_empty() && chunks.iter().all(|chunk| is_right(it, chunk))
         })
     }

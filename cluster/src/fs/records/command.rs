@@ -7,9 +7,10 @@ use prost::Message as _;
 use rainstorm_proto::files as proto;
 use uuid::Uuid;
 
-use super::record::Record;
+use super::record::{ChunkList, Record};
 use crate::fs::chunks::wire::{self, epoch_to_wire};
 use crate::fs::error::{FsError, Result};
+use crate::raft::Index;
 use crate::ring::epoch::Epoch;
 
 /// What must hold of a path before it is written.
@@ -20,11 +21,27 @@ pub(crate) enum Condition {
     Etag(String),
 }
 
+/// Tells a request from all others, however often it is sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RequestId {
+    pub(crate) uuid: Uuid,
+    /// An index that the log had reached before the request was first sent, by which it expires; no clock has a
+    /// say in that. `None` for one that is sent only once.
+    pub(crate) issued_after: Option<Index>,
+}
+
+impl RequestId {
+    /// Makes the id of a request that is sent only once.
+    pub(crate) fn unique() -> Self {
+        Self { uuid: crate::identity::unique_id(), issued_after: None }
+    }
+}
+
 /// A change that is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Request {
     /// Of one that comes again nothing is done.
-    pub(crate) id: Uuid,
+    pub(crate) id: RequestId,
     pub(crate) operation: Operation,
 }
 
@@ -38,15 +55,19 @@ pub(crate) enum Operation {
     /// Writes the record of another path, with the request's id as its etag, and removes that path where it
     /// is a move.
     Copy { from: Arc<str>, to: Arc<str>, create: bool, remove: bool },
+    /// Adds to the tail of a record, which is made where there is none and gets the request's id as its etag.
+    Append { path: Arc<str>, data: Bytes },
+    /// Has a new list of chunks take the place of the old one and of the first bytes of the tail, if these still have
+    /// their [fingerprint](Record::fingerprint). Nothing of the file changes.
+    Spill { path: Arc<str>, length: u32, fingerprint: blake3::Hash, chunks: ChunkList },
     /// Says who has chunks from here on, unless that is not what came next after the epoch before.
     Epoch(Epoch),
 }
 
-#[cfg(test)]
 impl Request {
-    /// Makes a request that never was.
+    /// Makes a request that is sent only once.
     pub(crate) fn new(operation: Operation) -> Self {
-        Self { id: crate::identity::unique_id(), operation }
+        Self { id: RequestId::unique(), operation }
     }
 }
 
@@ -100,16 +121,33 @@ fn to_proto(request: &Request) -> proto::Operation {
             create: *create,
             remove: *remove,
         }),
+        Operation::Append { path, data } => {
+            Kind::Append(proto::AppendToRecord { path: path.to_string(), data: data.clone() })
+        }
+        Operation::Spill { path, length, fingerprint, chunks } => Kind::Spill(proto::SpillTail {
+            path: path.to_string(),
+            length: *length,
+            fingerprint: Bytes::copy_from_slice(fingerprint.as_bytes()),
+            chunks: chunks.to_proto(),
+            indexed: chunks.is_indexed,
+        }),
         Operation::Epoch(epoch) => Kind::Epoch(epoch_to_wire(epoch)),
     };
-    proto::Operation { request_id: Bytes::copy_from_slice(request.id.as_bytes()), kind: Some(kind) }
+    let RequestId { uuid, issued_after } = request.id;
+    proto::Operation {
+        request_id: Bytes::copy_from_slice(uuid.as_bytes()),
+        issued_after,
+        kind: Some(kind),
+    }
 }
 
 fn from_proto(operation: proto::Operation) -> Result<Option<Request>> {
     use proto::operation::Kind;
     use proto::put_record::Condition as Wanted;
-    let proto::Operation { request_id, kind: Some(kind) } = operation else { return Ok(None) };
-    let Ok(id) = Uuid::from_slice(&request_id) else { return Ok(None) };
+    let proto::Operation { request_id, issued_after, kind: Some(kind) } = operation else {
+        return Ok(None);
+    };
+    let Ok(uuid) = Uuid::from_slice(&request_id) else { return Ok(None) };
     let operation = match kind {
         Kind::Put(proto::PutRecord { path, record: Some(record), condition }) => Operation::Put {
             path: path.into(),
@@ -125,29 +163,31 @@ fn from_proto(operation: proto::Operation) -> Result<Option<Request>> {
         Kind::Copy(proto::CopyRecord { from, to, create, remove }) => {
             Operation::Copy { from: from.into(), to: to.into(), create, remove }
         }
+        Kind::Append(proto::AppendToRecord { path, data }) => {
+            Operation::Append { path: path.into(), data }
+        }
+        Kind::Spill(proto::SpillTail { path, length, fingerprint, chunks, indexed }) => {
+            let Ok(fingerprint) = blake3::Hash::from_slice(&fingerprint) else { return Ok(None) };
+            let chunks = ChunkList::from_proto(&chunks, indexed)?;
+            Operation::Spill { path: path.into(), length, fingerprint, chunks }
+        }
         Kind::Epoch(epoch) => match wire::epoch(epoch) {
             Some(epoch) => Operation::Epoch(epoch),
             None => return Ok(None),
         },
     };
-    Ok(Some(Request { id, operation }))
+    Ok(Some(Request { id: RequestId { uuid, issued_after }, operation }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fs::records::record::Content;
     use crate::ring::epoch::{Disk, Node, State};
 
     #[test]
     fn commands_are_read_as_they_were_written() {
-        let record = Record {
-            etag: Uuid::from_u128(1),
-            size: 3,
-            last_modified_ms: 5,
-            content: Content::Inline(Bytes::from_static(b"abc")),
-            attributes: vec![("a".into(), "b".into())],
-        };
+        let record = Record::inline("abc");
+        let (fingerprint, chunks) = (blake3::hash(b"abc"), ChunkList::default());
         let node = |state| Node { state, disk: Disk { zone: "z".into(), weight: 1 } };
         let states = [State::Active, State::Down, State::Leaving].into_iter();
         let nodes = (1..).map(Uuid::from_u128).zip(states.map(node));
@@ -158,10 +198,13 @@ mod tests {
             put(Condition::Absent),
             put(Condition::Etag("x".into())),
             Operation::Delete { path: "p".into() },
+            Operation::Append { path: "p".into(), data: "abc".into() },
+            Operation::Spill { path: "p".into(), length: 3, fingerprint, chunks },
             Operation::Copy { from: "p".into(), to: "q".into(), create: true, remove: false },
             Operation::Epoch(Epoch { number: 3, replicas: 2, nodes: nodes.collect() }),
         ];
-        let requests = operations.into_iter().map(Request::new).collect();
+        let id = RequestId { issued_after: Some(9), ..RequestId::unique() };
+        let requests = operations.into_iter().map(|operation| Request { id, operation }).collect();
         let command = Command { now_ms: -7, requests };
         assert_eq!(Command::decode(command.encode()).unwrap(), command);
         assert!(Command::decode(Bytes::from_static(b"\x12\x00")).is_err());

@@ -14,23 +14,24 @@ use crate::fs::error::{FsError, Result};
 pub(crate) const INLINE_BYTES: usize = 32 << 10;
 
 /// The metadata of one path, with small content.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     /// Unique per write.
     pub(crate) etag: Uuid,
     pub(crate) size: u64,
     pub(crate) last_modified_ms: i64,
-    pub(crate) content: Content,
+    pub(crate) chunks: ChunkList,
+    /// The content behind that of the chunks: all of a small file, or what was appended last.
+    pub(crate) tail: Bytes,
     pub(crate) attributes: Vec<(String, String)>,
 }
 
-/// Where a file's bytes are.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Content {
-    /// In the record.
-    Inline(Bytes),
-    /// In chunks, in this order.
-    Chunks(Arc<[ChunkRef]>),
+/// The chunks that a record names, in order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ChunkList {
+    pub(crate) chunks: Box<[ChunkRef]>,
+    /// Whether they are [index chunks](crate::fs::chunks::index), which list those that have the content.
+    pub(crate) is_indexed: bool,
 }
 
 /// A chunk of a file.
@@ -46,18 +47,55 @@ impl Record {
         etag_text(self.etag)
     }
 
-    /// Returns the chunks that hold the content, in order.
-    pub(crate) fn chunks(&self) -> &[ChunkRef] {
-        match &self.content {
-            Content::Inline(_) => &[],
-            Content::Chunks(chunks) => chunks,
-        }
+    /// Returns the part of the tail that lies in a range of the file.
+    pub(crate) fn tail_within(&self, range: &Range<u64>) -> Bytes {
+        let start = self.size - self.tail.len() as u64;
+        self.tail.slice(
+            range.start.saturating_sub(start) as usize..range.end.saturating_sub(start) as usize,
+        )
     }
 
-    /// Returns the names of the chunks.
-    pub(crate) fn chunk_ids(&self) -> impl Iterator<Item = &ChunkId> {
-        self.chunks().iter().map(|chunk| &chunk.id)
+    /// Returns a hash of the chunk list and the first bytes of the tail, if it has as many.
+    pub(crate) fn fingerprint(&self, tail_bytes: usize) -> Option<blake3::Hash> {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&[u8::from(self.chunks.is_indexed)]);
+        for id in self.chunks.ids() {
+            hasher.update(id.as_bytes());
+        }
+        Some(hasher.update(self.tail.get(..tail_bytes)?).finalize())
     }
+
+    /// Makes a record with a new etag that holds its content itself.
+    #[cfg(test)]
+    pub(crate) fn inline(content: impl Into<Bytes>) -> Self {
+        let (etag, tail) = (crate::identity::unique_id(), content.into());
+        Self { etag, size: tail.len() as u64, tail, ..Self::default() }
+    }
+}
+
+impl ChunkList {
+    pub(crate) fn ids(&self) -> Vec<ChunkId> {
+        self.chunks.iter().map(|chunk| chunk.id).collect()
+    }
+
+    pub(super) fn to_proto(&self) -> Vec<proto::Chunk> {
+        let chunk = |chunk: &ChunkRef| proto::Chunk {
+            hash: Bytes::copy_from_slice(chunk.id.as_bytes()),
+            length: chunk.length,
+        };
+        self.chunks.iter().map(chunk).collect()
+    }
+
+    pub(super) fn from_proto(chunks: &[proto::Chunk], is_indexed: bool) -> Result<Self> {
+        let chunks = chunks.iter().map(chunk_from_proto).collect::<Option<_>>();
+        let impossible = || FsError::corrupt("record", "it names an impossible chunk");
+        Ok(Self { chunks: chunks.ok_or_else(impossible)?, is_indexed })
+    }
+}
+
+/// Returns the bytes of chunks together.
+pub(crate) fn length_of(chunks: &[ChunkRef]) -> u64 {
+    chunks.iter().map(|chunk| u64::from(chunk.length)).sum()
 }
 
 /// Returns the chunks that a range touches, and where the first of them begins.
@@ -99,20 +137,13 @@ pub(crate) fn etag_text(etag: Uuid) -> String {
 
 impl From<&Record> for proto::Record {
     fn from(record: &Record) -> Self {
-        let inline = match &record.content {
-            Content::Inline(bytes) => bytes.clone(),
-            Content::Chunks(_) => Bytes::new(),
-        };
-        let chunk = |chunk: &ChunkRef| proto::Chunk {
-            hash: Bytes::copy_from_slice(chunk.id.as_bytes()),
-            length: chunk.length,
-        };
         Self {
             etag: Bytes::copy_from_slice(record.etag.as_bytes()),
             size: record.size,
             last_modified_ms: record.last_modified_ms,
-            inline,
-            chunks: record.chunks().iter().map(chunk).collect(),
+            inline: record.tail.clone(),
+            chunks: record.chunks.to_proto(),
+            indexed: record.chunks.is_indexed,
             attributes: crate::fs::client::wire::attributes_to_proto(&record.attributes),
         }
     }
@@ -125,23 +156,16 @@ impl TryFrom<proto::Record> for Record {
         let damaged = |reason: &str| FsError::corrupt("record", reason);
         let etag =
             Uuid::from_slice(&record.etag).map_err(|_| damaged("its etag has no 16 bytes"))?;
-        let content = if record.chunks.is_empty() {
-            // Copied, so that it does not keep the whole log's bytes in memory.
-            Content::Inline(Bytes::copy_from_slice(&record.inline))
-        } else {
-            let chunks = record.chunks.iter().map(chunk_from_proto).collect::<Option<_>>();
-            Content::Chunks(chunks.ok_or_else(|| damaged("it names an impossible chunk"))?)
-        };
-        let size = match &content {
-            Content::Inline(bytes) => bytes.len() as u64,
-            Content::Chunks(chunks) => chunks.iter().map(|chunk| u64::from(chunk.length)).sum(),
-        };
-        if size != record.size {
+        let chunks = ChunkList::from_proto(&record.chunks, record.indexed)?;
+        // Copied, so that it does not keep the whole log's bytes in memory.
+        let (size, tail) = (record.size, Bytes::copy_from_slice(&record.inline));
+        let in_chunks = size.checked_sub(tail.len() as u64);
+        if !in_chunks.is_some_and(|bytes| chunks.is_indexed || bytes == length_of(&chunks.chunks)) {
             return Err(damaged("its size is not that of its content"));
         }
         let last_modified_ms = record.last_modified_ms;
         let attributes = crate::fs::client::wire::attributes_from_proto(record.attributes);
-        Ok(Self { etag, size, last_modified_ms, content, attributes })
+        Ok(Self { etag, size, last_modified_ms, chunks, tail, attributes })
     }
 }
 
@@ -155,12 +179,13 @@ fn chunk_from_proto(chunk: &proto::Chunk) -> Option<ChunkRef> {
 mod tests {
     use super::*;
 
-    fn check_round_trip(content: Content, size: u64) {
+    fn check_round_trip(chunks: &[ChunkRef], is_indexed: bool, tail: &'static str, size: u64) {
         let record = Record {
             etag: Uuid::from_u128(7),
             size,
             last_modified_ms: 1_700_000_000_123,
-            content,
+            chunks: ChunkList { chunks: chunks.into(), is_indexed },
+            tail: tail.into(),
             attributes: vec![("content-type".into(), "text/csv".into())],
         };
         assert_eq!(Record::try_from(proto::Record::from(&record)).unwrap(), record);
@@ -179,11 +204,12 @@ mod tests {
 
     #[test]
     fn records_round_trip() {
-        check_round_trip(Content::Inline(Bytes::from_static(b"abc")), 3);
-        check_round_trip(Content::Inline(Bytes::new()), 0);
+        check_round_trip(&[], false, "abc", 3);
+        check_round_trip(&[], false, "", 0);
         let id = ChunkId::of(&[Bytes::from_static(b"x")]);
         let chunks = [ChunkRef { id, length: 4 << 20 }, ChunkRef { id, length: 1 }];
-        check_round_trip(Content::Chunks(chunks.into()), (4 << 20) + 1);
+        check_round_trip(&chunks, false, "abc", (4 << 20) + 4);
+        check_round_trip(&chunks, true, "", 1 << 40);
     }
 
     #[test]

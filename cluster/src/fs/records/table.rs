@@ -1,26 +1,29 @@
-//! All records of a node, in memory and in the order of their paths.
+//! The state machine of the log: all records of a node, in memory.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
-use super::command::{Command, Condition, Operation, Request};
+use tokio::sync::watch;
+
+use super::command::{Command, Condition, RequestId};
+use super::history::History;
+use super::map::Records;
 use super::recent::Recent;
 use super::record::Record;
-use crate::fs::chunks::references::References;
+use super::writer::Writer;
+use crate::fs::chunks::references::{Pins, References};
 use crate::fs::error::{FsError, Result};
+use crate::raft::Index;
 use crate::ring::epoch::Epoch;
 
 /// How much time may pass between two commands, as far as it matters. More is taken for a leader's clock that was
 /// set.
 const STEP_MAX_MS: i64 = 60_000;
 
-/// Records by path.
-pub(crate) type Records = BTreeMap<Arc<str>, Arc<Record>>;
-
-/// All that the log says so far.
+/// All that the log says so far. What a clone costs does not grow with the records.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct State {
+    /// That of the last command.
+    pub(crate) index: Index,
     pub(crate) records: Records,
     /// The newest time of a command.
     pub(crate) now_ms: i64,
@@ -35,58 +38,65 @@ pub(crate) struct State {
 #[derive(Debug)]
 pub(crate) struct Table {
     state: RwLock<State>,
+    history: watch::Sender<History>,
     references: Arc<References>,
-}
-
-/// One page of a listing of a directory.
-#[derive(Debug, Default)]
-pub(crate) struct DirectoryListing {
-    pub(crate) files: Vec<(Arc<str>, Arc<Record>)>,
-    pub(crate) directories: Vec<String>,
 }
 
 impl Table {
     pub(crate) fn new(state: State, references: Arc<References>) -> Self {
-        references.add(state.records.values().flat_map(|record| record.chunks()));
-        Self { state: RwLock::new(state), references }
+        state.records.files().for_each(|(_, record)| references.add(&record.chunks));
+        let history = watch::Sender::new(History::after(state.index));
+        Self { state: RwLock::new(state), history, references }
     }
 
-    /// Returns a path's record.
-    pub(crate) fn get(&self, path: &str) -> Result<Arc<Record>> {
-        self.with(path, Arc::clone)
-    }
-
-    /// Calls `use_record` while the record is sure to stay, so that its chunks can be pinned.
+    /// Returns a path's record, and pins that keep its chunks whatever becomes of it.
     ///
     /// # Errors
     /// `NotFound`.
-    pub(crate) fn with<T>(
-        &self,
-        path: &str,
-        use_record: impl FnOnce(&Arc<Record>) -> T,
-    ) -> Result<T> {
+    pub(crate) fn get(&self, path: &str) -> Result<(Arc<Record>, Pins)> {
         let state = self.state();
-        let record = state.records.get(path);
-        record.map(use_record).ok_or_else(|| FsError::NotFound { path: path.to_owned() })
+        let record =
+            state.records.get(path).ok_or_else(|| FsError::NotFound { path: path.to_owned() })?;
+        Ok((Arc::clone(record), self.references.pin(record.chunks.ids())))
     }
 
-    /// Does what a command says, and tells for each of its requests what came of it.
-    pub(crate) fn apply(&self, command: Command) -> Vec<Result<()>> {
+    /// Refuses a new write that would be refused if it came next in the log.
+    ///
+    /// # Errors
+    /// `AlreadyExists`, `Precondition`, `Expired`.
+    pub(crate) fn check(&self, id: RequestId, path: &str, condition: &Condition) -> Result<()> {
+        let state = self.state();
+        match state.recent.outcome(id)? {
+            Some(_) => Ok(()),
+            None => condition.check(path, state.records.get(path).map(Arc::as_ref)),
+        }
+    }
+
+    /// Does what the command at an index says, and tells for each of its requests what came of it.
+    pub(crate) fn apply(&self, index: Index, command: Command) -> Vec<Result<()>> {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let Command { now_ms, requests } = command;
+        state.index = index;
         state.passed_ms += now_ms.saturating_sub(state.now_ms).clamp(0, STEP_MAX_MS);
         state.now_ms = state.now_ms.max(now_ms);
-        let mut writer = Writer { state: &mut state, references: &self.references };
-        requests.into_iter().map(|request| writer.apply(request)).collect()
+        let mut results = Vec::new();
+        self.history.send_modify(|history| {
+            let mut writer = Writer { state: &mut state, history, references: &self.references };
+            results.extend(requests.into_iter().map(|request| writer.apply(request)));
+        });
+        results
     }
 
     /// Takes what another node knows in the place of all that is known here.
     pub(crate) fn replace(&self, state: State) {
-        let mut before = self.state.write().unwrap_or_else(PoisonError::into_inner);
         // First what comes: chunks that stay are never without a reference.
-        self.references.add(state.records.values().flat_map(|record| record.chunks()));
-        let before = std::mem::replace(&mut *before, state);
-        self.references.remove(before.records.values().flat_map(|record| record.chunks()));
+        state.records.files().for_each(|(_, record)| self.references.add(&record.chunks));
+        self.history.send_replace(History::after(state.index));
+        let before = std::mem::replace(
+            &mut *self.state.write().unwrap_or_else(PoisonError::into_inner),
+            state,
+        );
+        before.records.files().for_each(|(_, record)| self.references.remove(&record.chunks));
     }
 
     /// Returns a copy of all that the log says so far.
@@ -94,51 +104,20 @@ impl Table {
         self.state().clone()
     }
 
-    /// Returns up to `limit` files below a directory whose paths come after `after`, in order.
-    pub(crate) fn page(
-        &self,
-        prefix: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Vec<(Arc<str>, Arc<Record>)> {
-        let below = directory_prefix(prefix);
-        let start = match after {
-            Some(after) if after >= below.as_str() => Bound::Excluded(after),
-            _ => Bound::Included(below.as_str()),
-        };
-        self.state()
-            .records
-            .range::<str, _>((start, Bound::Unbounded))
-            .take_while(|(path, _)| path.starts_with(&below))
-            .take(limit)
-            .map(|(path, record)| (Arc::clone(path), Arc::clone(record)))
-            .collect()
+    /// Returns the records as they are now, and the index at which they are so.
+    pub(crate) fn records(&self) -> (Records, Index) {
+        let state = self.state();
+        (state.records.clone(), state.index)
     }
 
-    /// Lists what lies directly in a directory, stepping over what lies deeper.
-    pub(crate) fn directory(&self, prefix: &str) -> DirectoryListing {
-        let below = directory_prefix(prefix);
-        let state = self.state();
-        let records = &state.records;
-        let mut listing = DirectoryListing::default();
-        let mut start = Bound::Included(below.clone());
-        loop {
-            let from = start.as_ref().map(String::as_str);
-            let Some((path, record)) = records.range::<str, _>((from, Bound::Unbounded)).next()
-            else {
-                return listing;
-            };
-            let Some(rest) = path.strip_prefix(&below) else { return listing };
-            if let Some((directory, _)) = rest.split_once('/') {
-                let directory = format!("{below}{directory}");
-                // '0' follows '/': the first path that is not inside the directory.
-                start = Bound::Included(format!("{directory}0"));
-                listing.directories.push(directory);
-            } else {
-                listing.files.push((Arc::clone(path), Arc::clone(record)));
-                start = Bound::Excluded(path.to_string());
-            }
-        }
+    /// Returns the last changes, now and after each command.
+    pub(crate) fn history(&self) -> watch::Receiver<History> {
+        self.history.subscribe()
+    }
+
+    /// Returns how much content the records themselves hold.
+    pub(crate) fn inline_bytes(&self) -> u64 {
+        self.state().records.inline_bytes()
     }
 
     /// Returns who has chunks.
@@ -156,167 +135,73 @@ impl Table {
     }
 }
 
-/// Changes records, and moves the references to chunks along.
-struct Writer<'a> {
-    state: &'a mut State,
-    references: &'a References,
-}
-
-impl Writer<'_> {
-    fn apply(&mut self, request: Request) -> Result<()> {
-        let Request { id, operation } = request;
-        if self.state.recent.contains(id) {
-            // Once more, because its first answer was lost.
-            return Ok(());
-        }
-        let last_modified_ms = self.state.now_ms;
-        match operation {
-            Operation::Put { path, record, condition } => {
-                self.put(path, Record { last_modified_ms, ..record }, &condition)?;
-            }
-            Operation::Delete { path } => self.set(path, None),
-            Operation::Copy { from, to, create, remove } => {
-                let missing = || FsError::NotFound { path: from.to_string() };
-                let source = self.state.records.get(&from).ok_or_else(missing)?;
-                let record = Record { etag: id, last_modified_ms, ..(**source).clone() };
-                let condition = if create { Condition::Absent } else { Condition::Always };
-                self.put(Arc::clone(&to), record, &condition)?;
-                if remove && from != to {
-                    self.set(from, None);
-                }
-            }
-            Operation::Epoch(epoch) => {
-                if epoch.number != self.state.epoch.number + 1 {
-                    let text = format!("epoch {} comes too late", epoch.number);
-                    return Err(FsError::Invalid(text));
-                }
-                self.state.epoch = Arc::new(epoch);
-            }
-        }
-        self.state.recent.note(id, self.state.passed_ms);
-        Ok(())
-    }
-
-    fn put(&mut self, path: Arc<str>, record: Record, condition: &Condition) -> Result<()> {
-        let current = self.state.records.get(&path);
-        if current.is_some_and(|current| current.etag == record.etag) {
-            // Kept in mind by the record where it is not by the request.
-            return Ok(());
-        }
-        check_condition(&path, current.map(|current| &**current), condition)?;
-        self.set(path, Some(Arc::new(record)));
-        Ok(())
-    }
-
-    fn set(&mut self, path: Arc<str>, record: Option<Arc<Record>>) {
-        let before = match record {
-            Some(record) => {
-                self.references.add(record.chunks());
-                self.state.records.insert(path, record)
-            }
-            None => self.state.records.remove(&path),
-        };
-        if let Some(before) = before {
-            self.references.remove(before.chunks());
-        }
-    }
-}
-
-/// Checks what must hold of a path before it is written.
-///
-/// # Errors
-/// `AlreadyExists`, `Precondition`.
-pub(crate) fn check_condition(
-    path: &str,
-    current: Option<&Record>,
-    condition: &Condition,
-) -> Result<()> {
-    let precondition = |reason| FsError::Precondition { path: path.to_owned(), reason };
-    match (condition, current) {
-        (Condition::Always, _) | (Condition::Absent, None) => Ok(()),
-        (Condition::Absent, Some(_)) => Err(FsError::AlreadyExists { path: path.to_owned() }),
-        (Condition::Etag(_), None) => Err(precondition("it does not exist".to_owned())),
-        (Condition::Etag(etag), Some(current)) => {
-            let found = current.etag_text();
-            if *etag == found {
-                return Ok(());
-            }
-            Err(precondition(format!("its etag is {found}, not {etag}")))
-        }
-    }
-}
-
-fn directory_prefix(prefix: &str) -> String {
-    if prefix.is_empty() { String::new() } else { format!("{prefix}/") }
-}
-
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-    use uuid::Uuid;
-
     use super::*;
-    use crate::fs::records::record::Content;
+    use crate::fs::records::command::{Operation, Request};
+    use crate::fs::records::record::ChunkList;
 
-    fn empty_record() -> Record {
-        Record {
-            etag: Uuid::nil(),
-            size: 0,
-            last_modified_ms: 0,
-            content: Content::Inline(Bytes::new()),
-            attributes: Vec::new(),
-        }
+    fn table() -> Table {
+        Table::new(State::default(), Arc::default())
     }
 
-    fn table(paths: &[&str]) -> Table {
-        let record = Arc::new(empty_record());
-        let records = paths.iter().map(|path| (Arc::from(*path), Arc::clone(&record)));
-        Table::new(State { records: records.collect(), ..State::default() }, Arc::default())
+    fn apply(table: &Table, now_ms: i64, request: &Request) -> Result<()> {
+        table
+            .apply(table.records().1 + 1, Command { now_ms, requests: vec![request.clone()] })
+            .remove(0)
     }
 
-    fn page(table: &Table, prefix: &str, after: Option<&str>) -> Vec<String> {
-        table.page(prefix, after, 10).into_iter().map(|(path, _)| path.to_string()).collect()
+    fn put(content: &'static str, condition: Condition) -> Request {
+        Request::new(Operation::Put {
+            path: "a".into(),
+            record: Record::inline(content),
+            condition,
+        })
+    }
+
+    fn delete() -> Request {
+        Request::new(Operation::Delete { path: "a".into() })
     }
 
     #[test]
-    fn a_leader_whose_clock_is_set_makes_nobody_forget_a_request() {
-        let table = table(&["a"]);
-        let delete = Request::new(Operation::Delete { path: "a".into() });
-        let at = |now_ms, request: &Request| Command { now_ms, requests: vec![request.clone()] };
+    fn a_leader_whose_clock_is_set_makes_nobody_forget_a_request_and_no_time_go_back() {
         const HOURS: i64 = 6 * 60 * 60 * 1000;
-        table.apply(at(HOURS, &delete));
-        let record = empty_record();
-        let put = Operation::Put { path: "a".into(), record, condition: Condition::Always };
-        table.apply(at(2 * HOURS, &Request::new(put)));
-        table.apply(at(2 * HOURS, &delete));
-        assert!(
-            table.get("a").is_ok(),
-            "what comes twice is done once, and not to what came after it"
-        );
-        let mut now_ms = 2 * HOURS;
-        for _ in 0..12 {
-            now_ms += STEP_MAX_MS;
-            table.apply(at(now_ms, &Request::new(Operation::Delete { path: "b".into() })));
+        let (table, delete) = (table(), delete());
+        apply(&table, HOURS, &delete).unwrap();
+        apply(&table, 2 * HOURS, &put("1", Condition::Always)).unwrap();
+        apply(&table, 0, &put("2", Condition::Always)).unwrap();
+        apply(&table, 2 * HOURS, &delete).unwrap();
+        assert_eq!(table.get("a").unwrap().0.last_modified_ms, 2 * HOURS);
+    }
+
+    #[test]
+    fn a_request_that_was_refused_stays_refused() {
+        let (table, create) = (table(), put("second", Condition::Absent));
+        apply(&table, 0, &put("first", Condition::Absent)).unwrap();
+        for _ in 0..2 {
+            assert!(matches!(apply(&table, 0, &create), Err(FsError::AlreadyExists { .. })));
+            apply(&table, 0, &delete()).unwrap();
         }
-        assert!(!table.copy().recent.contains(delete.id), "time passes all the same");
     }
 
     #[test]
-    fn a_prefix_is_whole_segments() {
-        let table = table(&["a", "a-b", "a/b", "a/b/c", "a0", "b"]);
-        assert_eq!(page(&table, "a", None), ["a/b", "a/b/c"]);
-        assert_eq!(page(&table, "a", Some("a/b")), ["a/b/c"]);
-        assert_eq!(page(&table, "a", Some("a")), ["a/b", "a/b/c"]);
-        assert_eq!(page(&table, "", Some("a/b/c")), ["a0", "b"]);
-        assert_eq!(page(&table, "a/b/c", None), Vec::<String>::new());
-    }
-
-    #[test]
-    fn a_directory_lists_files_and_directories_once() {
-        let table = table(&["a/b/1", "a/b/2", "a/b-c/3", "a/d", "a/b", "e"]);
-        let listing = table.directory("a");
-        let files: Vec<_> = listing.files.iter().map(|(path, _)| &**path).collect();
-        assert_eq!(files, ["a/b", "a/d"]);
-        assert_eq!(listing.directories, ["a/b-c", "a/b"]);
+    fn a_spill_leaves_what_was_appended_meanwhile_and_a_file_that_was_replaced() {
+        let append = Request::new(Operation::Append { path: "a".into(), data: "storm".into() });
+        for (between, tail) in
+            [(append, "storm"), (put("snowstorm", Condition::Always), "snowstorm")]
+        {
+            let table = table();
+            apply(&table, 0, &put("rain", Condition::Always)).unwrap();
+            let fingerprint = table.get("a").unwrap().0.fingerprint(4).unwrap();
+            apply(&table, 0, &between).unwrap();
+            let spill = Operation::Spill {
+                path: "a".into(),
+                length: 4,
+                fingerprint,
+                chunks: ChunkList::default(),
+            };
+            apply(&table, 0, &Request::new(spill)).unwrap();
+            assert_eq!(table.get("a").unwrap().0.tail, tail);
+        }
     }
 }

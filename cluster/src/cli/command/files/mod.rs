@@ -1,16 +1,19 @@
 //! `rainstorm fs`: the cluster's files.
 
+mod append;
 mod get;
 mod paths;
 mod put;
 mod relocate;
 mod remove;
 mod sizes;
+mod tail;
 
 use std::fmt::Write as _;
 use std::path::Path as LocalPath;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::stream::TryStreamExt;
 use object_store::path::Path;
 use object_store::{GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt};
@@ -28,31 +31,51 @@ use crate::cli::Context;
 use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
-use crate::cli::reach::{owner, route};
+use crate::cli::reach::{not_running, owner, route};
 use crate::fs::{Config, RemoteStore, Sdfs, SdfsStore};
 use crate::identity::DataDirectory;
 
 /// Looks into the cluster's files and copies to and from them.
 pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
-    let creates = matches!(fs.command, FsCommand::Put { .. });
+    let creates = matches!(fs.command, FsCommand::Put { .. } | FsCommand::Append { .. });
     let mut operation = context.interrupt.begin();
     let work = async {
         let files = open(&fs.target, creates, context).await?;
-        match fs.command {
-            FsCommand::Locate { path } => locate(parse(&path)?.as_ref(), &fs.target, context).await,
-            FsCommand::Fsck { path } => {
-                check(&*files.store, &parse(&path)?, &fs.target, context).await
-            }
-            command => run(&*files.store, command).await,
-        }
+        run(&files, fs, context).await
     };
     operation.or_interrupted(work).await
 }
 
-/// The files, and the lock that is held while this process reads them where they lie.
-pub(crate) struct Files {
-    pub(crate) store: Arc<dyn ObjectStore>,
-    pub(crate) directory: Option<DataDirectory>,
+/// The files that a command works with.
+pub(crate) enum Files {
+    /// Those of a cluster that runs.
+    Served(RemoteStore),
+    /// Those of a directory, which this process holds meanwhile.
+    AtRest(SdfsStore, DataDirectory),
+}
+
+impl Files {
+    pub(crate) fn store(&self) -> Arc<dyn ObjectStore> {
+        match self {
+            Self::Served(store) => Arc::new(store.clone()),
+            Self::AtRest(store, _) => Arc::new(store.clone()),
+        }
+    }
+
+    /// Returns them for what only a cluster can do that runs.
+    fn served(&self) -> Result<&RemoteStore> {
+        match self {
+            Self::Served(store) => Ok(store),
+            Self::AtRest(_, directory) => Err(not_running(directory.path())),
+        }
+    }
+
+    async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
+        match self {
+            Self::Served(store) => Ok(store.append(path, data).await?),
+            Self::AtRest(store, _) => Ok(store.append(path, data).await?),
+        }
+    }
 }
 
 pub(crate) async fn open(target: &FsTarget, creates: bool, context: &Context) -> Result<Files> {
@@ -80,18 +103,25 @@ pub(crate) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
         DataDirectory::open_files(&target.data).map_err(|error| CliError::from_error(&error))?;
     let config = Config::of(&directory, Arc::new(SystemClock));
     let fs = Sdfs::open(config).await.map_err(|error| CliError::from_error(&error))?;
-    Ok(Files { store: Arc::new(SdfsStore::new(fs)), directory: Some(directory) })
+    Ok(Files::AtRest(SdfsStore::new(fs), directory))
 }
 
 async fn remote(address: &str, context: &Context) -> Result<Files> {
-    let store = RemoteStore::new(route(address, context).await?);
-    Ok(Files { store: Arc::new(store), directory: None })
+    Ok(Files::Served(RemoteStore::new(route(address, context).await?)))
 }
 
-async fn run(store: &dyn ObjectStore, command: FsCommand) -> Result<()> {
+async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Result<()> {
+    let store = &*files.store();
     match command {
-        // These are asked of the masters.
-        FsCommand::Locate { .. } | FsCommand::Fsck { .. } => Ok(()),
+        FsCommand::Locate { path } => locate(parse(&path)?.as_ref(), &target, context).await,
+        FsCommand::Fsck { path } => check(files.served()?, &parse(&path)?, &target, context).await,
+        FsCommand::Append { local, path } => append::append(files, &local, &parse(&path)?).await,
+        FsCommand::Tail { path, lines, follow: true } => {
+            tail::follow(files.served()?, &parse(&path)?, lines).await
+        }
+        FsCommand::Tail { path, lines, follow: false } => {
+            tail::tail(store, &parse(&path)?, lines).await.map(drop)
+        }
         FsCommand::Ls { paths, recursive } if paths.is_empty() => list(store, "/", recursive).await,
         FsCommand::Ls { paths, recursive } => {
             each(&paths, async |path| list(store, path, recursive).await).await

@@ -16,7 +16,7 @@ use self::follow::Following;
 use self::show::Shown;
 use crate::cli::Context;
 use crate::cli::args::{FsTarget, Logs, Target};
-use crate::cli::command::files::open;
+use crate::cli::command::files::{Files, open};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::write_results;
@@ -101,12 +101,14 @@ async fn at_rest(
     let has_files = data.join(FILES_DIRECTORY).is_dir();
     let target = FsTarget { master: None, data: data.clone() };
     let files = if has_files { Some(open(&target, false, context).await?) } else { None };
-    let directory = files.as_ref().and_then(|files| files.directory.as_ref());
-    let uuid = directory.map(|directory| directory.identity().node_id).unwrap_or_default();
+    let uuid = match &files {
+        Some(Files::AtRest(_, directory)) => directory.identity().node_id,
+        _ => uuid::Uuid::nil(),
+    };
     let failed = |error| CliError::io(format!("read the log in {}", data.display()), error);
     let log = AtRest::open(&data.join(logs::DIRECTORY)).map_err(failed)?;
     let (caller, nodes) = (Caller::default(), arguments.node.clone());
-    let store = files.as_ref().map(|files| Arc::clone(&files.store));
+    let store = files.as_ref().map(Files::store);
     let sources = Sources { caller, files: store, request, nodes };
     let begun = sources.at_rest(uuid, log).await.map_err(CliError::new)?;
     screen.merge(&mut Merge::new(begun)).await

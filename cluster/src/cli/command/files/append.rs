@@ -1,0 +1,39 @@
+//! Local bytes at the end of a file in the cluster.
+
+use std::path::Path as LocalPath;
+
+use bytes::{BufMut as _, BytesMut};
+use object_store::path::Path;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+use super::Files;
+use super::paths::is_directory;
+use crate::cli::error::{CliError, Result};
+use crate::fs::APPEND_BYTES;
+
+/// Appends a local file, or standard input as it comes. Each append ends with a line unless that is too long for one.
+pub(super) async fn append(files: &Files, local: &LocalPath, path: &Path) -> Result<()> {
+    if is_directory(&*files.store(), path).await? {
+        return Err(CliError::new(format!("/{path} is a directory")));
+    }
+    let failed = |error| CliError::io(format!("read {}", local.display()), error);
+    let mut input: Box<dyn AsyncRead + Unpin> = if local == LocalPath::new("-") {
+        Box::new(tokio::io::stdin())
+    } else {
+        Box::new(tokio::fs::File::open(local).await.map_err(failed)?)
+    };
+    let mut buffer = BytesMut::new();
+    loop {
+        let room = APPEND_BYTES - buffer.len();
+        buffer.reserve(room);
+        if input.read_buf(&mut (&mut buffer).limit(room)).await.map_err(failed)? == 0 {
+            return files.append(path, buffer.freeze()).await;
+        }
+        let end = match memchr::memrchr(b'\n', &buffer) {
+            Some(newline) => newline + 1,
+            None if buffer.len() == APPEND_BYTES => APPEND_BYTES,
+            None => continue,
+        };
+        files.append(path, buffer.split_to(end).freeze()).await?;
+    }
+}

@@ -1,0 +1,83 @@
+//! The end of a file, and what is appended to it.
+
+use std::ops::Range;
+
+use futures::stream::TryStreamExt as _;
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _};
+
+use super::paths::{Entry, entry, file};
+use crate::cli::error::Result;
+use crate::cli::execute::complain;
+use crate::cli::output::write_results;
+use crate::fs::RemoteStore;
+
+/// How much is read at a time in the search for the beginning of a line.
+const BLOCK_BYTES: u64 = 64 << 10;
+
+/// Shows the last lines of a file, and returns its size.
+pub(super) async fn tail(store: &dyn ObjectStore, path: &Path, lines: usize) -> Result<u64> {
+    let file = file(store, path).await?;
+    show(store, path, start_of_last(store, &file, lines).await?..file.size).await?;
+    Ok(file.size)
+}
+
+/// Shows the last lines of a file and then all that is written at its path.
+pub(super) async fn follow(store: &RemoteStore, path: &Path, lines: usize) -> Result<()> {
+    let mut changes = store.watch(path, store.last_index().await?);
+    let mut shown = tail(store, path, lines).await?;
+    while let Some(change) = changes.try_next().await? {
+        let Some(written) = change.written.filter(|_| *change.path == *path.as_ref()) else {
+            continue;
+        };
+        if written.start == 0 && shown > 0 {
+            complain(&format!("/{path} has been replaced; following the new file\n"));
+            shown = 0;
+        }
+        // Where it is gone or shorter by now, a later change says so.
+        if let Err(error) = show(store, path, shown..written.end).await
+            && matches!(entry(store, path).await?, Some(Entry::File(now)) if now.size >= written.end)
+        {
+            return Err(error);
+        }
+        shown = shown.max(written.end);
+    }
+    Ok(())
+}
+
+/// Returns where the last lines of a file begin.
+async fn start_of_last(
+    store: &dyn ObjectStore,
+    file: &ObjectMeta,
+    mut lines: usize,
+) -> Result<u64> {
+    if lines == 0 {
+        return Ok(file.size);
+    }
+    // A newline at the very end begins no line.
+    let mut end = file.size.saturating_sub(1);
+    while end > 0 {
+        let start = end.saturating_sub(BLOCK_BYTES);
+        let block = store.get_range(&file.location, start..end).await?;
+        for newline in memchr::memrchr_iter(b'\n', &block) {
+            lines -= 1;
+            if lines == 0 {
+                return Ok(start + newline as u64 + 1);
+            }
+        }
+        end = start;
+    }
+    Ok(0)
+}
+
+async fn show(store: &dyn ObjectStore, path: &Path, range: Range<u64>) -> Result<()> {
+    if range.is_empty() {
+        return Ok(());
+    }
+    let mut bytes =
+        store.get_opts(path, GetOptions::new().with_range(Some(range))).await?.into_stream();
+    while let Some(piece) = bytes.try_next().await? {
+        write_results(&piece)?;
+    }
+    Ok(())
+}
