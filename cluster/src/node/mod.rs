@@ -4,6 +4,7 @@
 //! nodes with other roles. One that joins nobody leads, and keeps the cluster's files.
 
 mod context;
+mod files;
 mod leading;
 mod logging;
 mod system_tables;
@@ -14,7 +15,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use rainstorm_engine::Error;
 use rainstorm_engine::time::{ClockRef, SystemClock};
 use rainstorm_proto::chunks::chunks_server;
@@ -30,16 +30,14 @@ use tonic::transport::Server;
 use uuid::Uuid;
 
 pub(crate) use self::context::Context;
+use self::files::{open_files, store};
 use self::leading::Leading;
 use self::logging::Logging;
 use self::working::Working;
 use crate::accept;
 use crate::dial::{Caller, Route};
 use crate::exchange::MAX_MESSAGE_BYTES;
-use crate::fs::{
-    self, Chunks, ChunksServer, FilesServer, MastersServer, RemoteStore, RoutedStore, Sdfs,
-    SdfsStore,
-};
+use crate::fs::{self, Chunks, ChunksServer, FilesServer, MastersServer, Sdfs};
 use crate::identity::{Contacts, DataDirectory, Identity, IdentityError};
 use crate::key::ClusterKey;
 use crate::master::{self, Master};
@@ -314,34 +312,6 @@ impl Node {
         self.serving.abort();
         let _ = self.serving.await;
         drop(self.data);
-    }
-}
-
-/// Opens what a node has of the cluster's files: all records where it is a master, and chunks in any case. The
-/// handle keeps these in order.
-async fn open_files(
-    is_master: bool,
-    config: fs::Config,
-    leader: &Route,
-) -> Result<(Option<Sdfs>, Chunks, Option<AbortOnDropHandle<()>>), fs::FsError> {
-    if is_master {
-        let files = Sdfs::open(config).await?;
-        let chunks = files.chunks().clone();
-        return Ok((Some(files), chunks, None));
-    }
-    let (chunks, tidying) = Chunks::start(config, leader.clone()).await?;
-    Ok((None, chunks, Some(tidying)))
-}
-
-/// Returns the cluster's files, as a node with these of its own uses them.
-fn store(own: Option<&Sdfs>, leader: &Route, chunks: &Chunks) -> Arc<dyn ObjectStore> {
-    let remote = RemoteStore::new(leader.clone()).fetching(chunks.clone());
-    match own {
-        Some(files) => {
-            let own = SdfsStore::new(files.clone());
-            Arc::new(RoutedStore::new(own, remote, files.lead()))
-        }
-        None => Arc::new(remote),
     }
 }
 

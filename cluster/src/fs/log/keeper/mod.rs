@@ -1,6 +1,8 @@
 //! The thread of a node of the log: it takes requests and what other nodes say, writes it down, and has done
 //! what is decided.
 
+mod snapshots;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +21,12 @@ use crate::fs::chunks::references::{Pins, References};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Command, Request};
 use crate::fs::records::table::Table;
-use crate::raft::{self, Content, Entry, Group, Index, Message, Raft, Saved, Work};
+use crate::raft::{self, Content, Entry, Group, Index, Message, Raft, Work};
 
 /// The most requests that share a write.
 const REQUESTS_TOGETHER: usize = 256;
 /// Content of records that one entry has, unless a single request has more.
 const COMMAND_BYTES: usize = 1 << 20;
-/// Entries in memory for nodes that lag behind, in bytes. Who lags further gets a snapshot.
-const KEPT_BYTES: usize = 32 << 20;
 /// How long a node that does not lead any more waits for what it was asked before.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a leader's word may take before it is asked again.
@@ -372,62 +372,6 @@ impl Keeper {
             } else {
                 self.ask_leader(since, replies);
             }
-        }
-    }
-
-    /// Returns all that this node knows, for a snapshot.
-    fn know(&self) -> Option<Known> {
-        let base = self.raft.position(self.applied)?;
-        let saved = Saved {
-            ballot: self.raft.ballot(),
-            base,
-            group: self.raft.group_at(base.index).clone(),
-            entries: self.raft.behind(base.index),
-        };
-        Some(Known { state: self.table.copy(), saved })
-    }
-
-    /// Asks the leader for what its log no longer has.
-    fn fetch(&mut self, leader: Uuid) {
-        if std::mem::replace(&mut self.is_fetching, true) {
-            return;
-        }
-        let (fetched, answers) = (self.peers.fetch(leader), self.answers.clone());
-        self.runtime.spawn(async move {
-            let known = fetched.await.map(Box::new);
-            if let Some(answers) = answers.upgrade() {
-                // The thread has ended, then.
-                let _ = answers.send(Asked::Fetched(known)).await;
-            }
-        });
-    }
-
-    /// Takes what another node knows in the place of all up to there.
-    fn restore(&mut self, known: Known) {
-        let Known { state, saved } = known;
-        if saved.base.index <= self.applied || self.failed.is_some() {
-            return;
-        }
-        self.raft.restore(saved.base, saved.group);
-        self.applied = saved.base.index;
-        self.table.replace(state);
-        let written = self.know().map(|known| self.journal.replace(known));
-        if let Some(Err(error)) = written {
-            self.give_up(&error);
-        }
-    }
-
-    /// Keeps less of the log, in memory and on the disk.
-    fn shorten(&mut self) {
-        self.journal.tidy();
-        let kept_bytes = if self.raft.is_alone() { 0 } else { KEPT_BYTES };
-        self.raft.forget_all_but(kept_bytes);
-        if self.failed.is_none()
-            && self.journal.is_long()
-            && let Some(known) = self.know()
-            && let Err(error) = self.journal.shorten(known)
-        {
-            self.give_up(&error.into_error());
         }
     }
 
