@@ -217,6 +217,17 @@ impl DataDirectory {
         Ok(())
     }
 
+    /// Makes it the directory of a new node of the same cluster.
+    ///
+    /// # Errors
+    /// `Io` where the identity cannot be written.
+    pub(crate) fn renew_node(&mut self) -> Result<(), IdentityError> {
+        let identity = Identity { node_id: unique_id(), ..self.identity };
+        write_identity(&self.path, &identity).map_err(failed("write identity in", &self.path))?;
+        self.identity = identity;
+        Ok(())
+    }
+
     /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {

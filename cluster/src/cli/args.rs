@@ -17,7 +17,8 @@ pub(crate) use self::files::{Fs, FsCommand, FsTarget};
 pub(crate) use self::logs::{LogFormat, Logs};
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
-    Decommission, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members, Ring, Worker,
+    Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
+    Ring, Worker,
 };
 use super::output::Format;
 use super::settings::Settings;
@@ -115,6 +116,8 @@ pub(crate) enum Command {
     Maintenance(Maintenance),
     /// Find out what nodes have logged, or follow it
     Logs(Logs),
+    /// Begin a cluster in the data directory of its first master, and print its id
+    Init(Directory),
     /// Start a master, which plans jobs and looks after them
     Master(Master),
     /// Start a worker, which runs the tasks of jobs

@@ -8,6 +8,8 @@ use tonic::Status;
 
 use super::execute::complain;
 use crate::dial::key_trouble;
+use crate::fs::FsError;
+use crate::identity::IdentityError;
 
 pub(crate) type Result<T, E = CliError> = std::result::Result<T, E>;
 
@@ -88,6 +90,18 @@ impl CliError {
             Self::Interrupted => ExitCode::from(130),
             Self::OutputClosed => ExitCode::from(141),
         }
+    }
+}
+
+impl From<FsError> for CliError {
+    fn from(error: FsError) -> Self {
+        Self::from_error(&error)
+    }
+}
+
+impl From<IdentityError> for CliError {
+    fn from(error: IdentityError) -> Self {
+        Self::from_error(&error)
     }
 }
 

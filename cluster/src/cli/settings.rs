@@ -48,6 +48,7 @@ const ALL: &[&str] = &[
     "drain",
     "maintenance",
     "fs",
+    "init",
     "master",
     "worker",
     "local",

@@ -43,9 +43,6 @@ pub struct Masters {
     pub members: MembershipRef,
     /// Who asks them.
     pub caller: Caller,
-    /// Whether a directory that knows nothing begins a cluster's files; else it waits for the others to say
-    /// what there is.
-    pub founds: bool,
 }
 
 impl Config {

@@ -18,15 +18,15 @@ use super::chunks::holders::Chunks;
 use super::chunks::references::{Pins, References};
 use super::chunks::tidy::Catalogue;
 use super::config::{Config, Masters};
-use super::error::{FsError, Result};
+use super::error::{FsError, FsErrorKind, Result};
 use super::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
+use super::log::stored::StoredLog;
 use super::masters::{Lines, Network, Remote};
 use super::peers::Peers;
 use super::records::command::{Operation, Request, RequestId};
 use super::records::record::{ChunkRef, INLINE_BYTES};
 use super::records::table::Table;
 use super::upload::{PutTarget, StoredChunk, Upload};
-use crate::raft::Group;
 use crate::ring::epoch::Epoch;
 use crate::ring::inventory::comparison::{Answer, Summary};
 
@@ -65,6 +65,13 @@ impl Sdfs {
     /// # Errors
     /// `Corrupt` where the log or a snapshot is damaged, `Version`, `Io`.
     pub async fn open(config: Config) -> Result<Self> {
+        let files = config.clone();
+        let stored = blocking(&Handle::current(), move || StoredLog::open_or_found(&files)).await?;
+        Self::start(config, stored).await
+    }
+
+    /// Opens the files of a directory whose log has been read.
+    pub(crate) async fn start(config: Config, stored: StoredLog) -> Result<Self> {
         let runtime = Handle::current();
         let peers = config.masters.as_ref().map(|masters| {
             let Masters { members, caller, .. } = masters.clone();
@@ -77,14 +84,10 @@ impl Sdfs {
         let opened = blocking(&runtime, move || {
             let chunks = Chunks::open(&config, peers)?;
             let references = Arc::new(References::default());
-            let founds = config.masters.as_ref().is_none_or(|masters| masters.founds);
             let replica = replica::Config {
-                disk: Arc::clone(&config.disk),
-                directory: &config.directory,
-                snapshot_after_bytes: config.snapshot_after_bytes,
+                stored,
                 node: config.node,
                 clock: Arc::clone(&config.clock),
-                founders: if founds { Group::of(config.node) } else { Group::default() },
                 peers: network
                     .clone()
                     .map_or_else(|| Arc::new(Alone) as Arc<dyn LogPeers>, |it| Arc::new(Lines(it))),
@@ -175,7 +178,31 @@ impl Sdfs {
     /// # Errors
     /// `NotLeading` where no master leads.
     pub(crate) async fn catch_up(&self) -> Result<()> {
-        self.inner.replica.catch_up().await
+        self.inner.replica.catch_up().await.map_err(|error| self.name_the_missing(error))
+    }
+
+    /// Says who is missing where that is why nobody leads.
+    fn name_the_missing(&self, error: FsError) -> FsError {
+        let (FsError::NotLeading, Some(masters)) = (&error, &self.inner.config.masters) else {
+            return error;
+        };
+        let voters = self.lead().borrow().voters.clone();
+        let missing = &voters - &self.chunks().reachable();
+        if missing.is_empty() || 2 * missing.len() < voters.len() {
+            return error;
+        }
+        let members = masters.members.list();
+        let name = |uuid: String| {
+            members
+                .iter()
+                .find(|member| member.uuid == uuid)
+                .map_or(uuid, |member| member.name.clone())
+        };
+        let mut names: Vec<_> = missing.iter().map(Uuid::to_string).map(name).collect();
+        names.sort();
+        let (voters, names) = (voters.len(), names.join(", "));
+        let reason = format!("there is no majority of the {voters} masters; missing: {names}");
+        FsError::Remote { kind: FsErrorKind::Unavailable, reason }
     }
 
     /// Writes a file whose bytes are at hand. Returns its etag.
@@ -226,7 +253,11 @@ impl Sdfs {
     }
 
     pub(crate) async fn submit(&self, request: Request, pins: Vec<Pins>) -> Result<()> {
-        self.inner.replica.submit(request, pins).await?;
+        self.inner
+            .replica
+            .submit(request, pins)
+            .await
+            .map_err(|error| self.name_the_missing(error))?;
         if self.inner.references.take_garbage() {
             self.inner.chunks.ring_bell();
         }

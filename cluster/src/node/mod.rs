@@ -30,7 +30,8 @@ use tonic::transport::Server;
 use uuid::Uuid;
 
 pub(crate) use self::context::Context;
-use self::files::{open_files, store};
+pub(crate) use self::files::found_cluster;
+use self::files::{open_files, read_log, retire, store};
 use self::leading::Leading;
 use self::logging::Logging;
 use self::working::Working;
@@ -115,6 +116,11 @@ pub enum StartError {
     /// The files cannot be opened.
     #[error(transparent)]
     Files(#[from] fs::FsError),
+    /// A master's log is damaged or gone, and no other master is known that could have it.
+    #[error(
+        "this master has lost its log: name another master with --join, or see `rainstorm masters restore`"
+    )]
+    LogLost(#[source] fs::FsError),
     /// The cluster does not take the node in: it is of another cluster or version, or another node
     /// has its name. Something has to be changed.
     #[error("the node at {peer} refuses this one: {reason}")]
@@ -140,6 +146,7 @@ pub struct Node {
     serving: JoinHandle<()>,
     /// Keeps in touch with the other masters, if it is one.
     meeting: Option<AbortOnDropHandle<()>>,
+    files: Option<Sdfs>,
     chunks: Chunks,
     /// Keeps the chunks on its disk in order, if it is none.
     _tidying: Option<AbortOnDropHandle<()>>,
@@ -156,10 +163,7 @@ impl Node {
     pub async fn start(config: Config) -> Result<Self, StartError> {
         let mut data = DataDirectory::open(&config.data)?;
         let clock = Arc::clone(&config.clock);
-        let founds = config.master && config.join.is_empty();
-        if founds {
-            data.found_cluster()?;
-        }
+        let stored = config.master.then(|| read_log(&mut data, &config)).transpose()?;
         // A master goes on with the cluster of its directory, whoever else is there yet.
         let belongs = config.master && data.identity().cluster_id.is_some();
         let (listener, socket) = bind(config.listen).await?;
@@ -178,10 +182,10 @@ impl Node {
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = Route::to_leader(Arc::clone(&members), caller.clone(), &first);
         let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
-        let masters = fs::Masters { members: members.clone(), caller: caller.clone(), founds };
+        let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
         let files = fs::Config::of(&data, clock.clone());
         let files = fs::Config { masters: Some(masters), ..files };
-        let (files, chunks, tidying) = open_files(config.master, files, &leader).await?;
+        let (files, chunks, tidying) = open_files(stored, files, &leader).await?;
         let context = Context {
             name,
             identity: data.identity(),
@@ -198,7 +202,8 @@ impl Node {
         let stop = CancellationToken::new();
         let current = leading.as_ref().map(Leading::current);
         log.keep(&context);
-        let parts = Parts { files, chunks: &chunks, current, worker: &worker, log: &log };
+        let parts =
+            Parts { files: files.clone(), chunks: &chunks, current, worker: &worker, log: &log };
         let serving = serve(&context, listener, &gossip, parts, stop.clone())?;
         let gossiping = tokio::spawn(Arc::clone(&gossip).run());
         let node = Self {
@@ -210,6 +215,7 @@ impl Node {
             stop,
             serving,
             meeting: None,
+            files,
             chunks,
             _tidying: tidying,
             log,
@@ -243,10 +249,15 @@ impl Node {
 
     /// Keeps in touch with the other masters from now on, if it is one. They may be at some addresses.
     fn meeting_masters(mut self, addresses: Vec<String>) -> Self {
-        if self.leading.is_some() {
+        if let Some(files) = self.files.clone() {
             let (contacts, context) = (self.data.contacts(), self.context.clone());
+            let config = fs::Config::of(&self.data, Arc::clone(&context.clock));
+            let retire = retire(fs::StoredLog::former_nodes(&config), files, context.clone());
             let meet = meet(Arc::clone(&self.gossip), contacts, context, addresses);
-            self.meeting = Some(AbortOnDropHandle::new(tokio::spawn(meet)));
+            let both = async {
+                tokio::join!(meet, retire);
+            };
+            self.meeting = Some(AbortOnDropHandle::new(tokio::spawn(both)));
         }
         self
     }
@@ -311,6 +322,9 @@ impl Node {
         // Streams of others that do not end by themselves are cut.
         self.serving.abort();
         let _ = self.serving.await;
+        if let Some(files) = self.files {
+            files.replica().stop().await;
+        }
         drop(self.data);
     }
 }
@@ -339,7 +353,8 @@ async fn meet(gossip: Arc<Gossip>, contacts: Contacts, context: Context, named: 
         let masters = members.filter(|member| member.roles.contains(&Role::Master));
         let mut others: Vec<String> = masters.map(|member| member.address.to_string()).collect();
         others.retain(|address| *address != context.address);
-        if others != known {
+        // The last one to stop still knows where the others were.
+        if others != known && !others.is_empty() {
             contacts.write(&others);
             known = others;
         }

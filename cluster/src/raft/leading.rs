@@ -204,7 +204,9 @@ impl Raft {
                 peer.sent.retain(|last| *last > matched);
             }
             Err(behind) => {
-                peer.next = behind.min(last).max(peer.matched) + 1;
+                // Mostly an old answer, if this is less. But a disk may have lost the end of its log.
+                peer.matched = peer.matched.min(behind);
+                peer.next = behind.min(last) + 1;
                 peer.is_probed = true;
                 peer.sent.clear();
             }

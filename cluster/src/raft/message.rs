@@ -64,6 +64,11 @@ impl Group {
         Self { voters: BTreeSet::from([voter]), learners: BTreeSet::new() }
     }
 
+    /// Tells whether a node is a voter or a learner.
+    pub(crate) fn has(&self, node: Uuid) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+
     /// Returns all but one.
     pub(super) fn others(&self, than: Uuid) -> impl Iterator<Item = Uuid> {
         self.voters.iter().chain(&self.learners).copied().filter(move |node| *node != than)

@@ -399,6 +399,16 @@ fn nodes_agree_whatever_happens() {
 }
 
 #[test]
+fn a_follower_that_has_lost_the_end_of_its_log_gets_it_again() {
+    let mut world = World::new(1, 3, 3);
+    world.settle();
+    let follower = (world.leader().expect("somebody leads") + 1) % 3;
+    world.nodes[follower].raft = None;
+    world.nodes[follower].disk.saved.entries.pop();
+    world.settle();
+}
+
+#[test]
 fn a_seed_gives_one_history() {
     assert_eq!(run(7), run(7));
 }

@@ -29,11 +29,11 @@ impl Group {
         let (first, second) = (ready.next(), ready.next());
         let is_odd = self.voters.len() % 2 == 1;
         match first {
-            Some(node) if !is_odd || (second.is_some() && self.voters.len() < VOTERS_MAX) => {
+            Some(node) if self.voters.len() < VOTERS_MAX && (!is_odd || second.is_some()) => {
                 next.learners.remove(node);
                 next.voters.insert(*node);
             }
-            None if !is_odd => {
+            _ if !is_odd => {
                 let mut others = self.voters.iter().filter(|voter| **voter != leader);
                 let node = others.clone().find(|voter| !present.contains(voter));
                 let node = node.or_else(|| others.next())?;
@@ -43,6 +43,17 @@ impl Group {
             _ => return None,
         }
         Some(next)
+    }
+
+    /// Returns the group in which a node votes too, unless the [next](Self::next) step would take the vote from one
+    /// that is there.
+    pub(crate) fn with_voter(&self, node: Uuid, present: &BTreeSet<Uuid>) -> Option<Self> {
+        let mut group = self.without(node);
+        group.voters.insert(node);
+        let next = group.next(node, present, |_| true);
+        let mut demoted = next.iter().flat_map(|next| group.voters.difference(&next.voters));
+        let is_lasting = demoted.all(|voter| !present.contains(voter));
+        is_lasting.then_some(group)
     }
 
     /// Returns the group without a node.
@@ -82,5 +93,18 @@ mod tests {
         let mut less = group.without(Uuid::from_u128(3));
         assert_eq!(settled(&mut less, &[1, 2]), [(1, 1)]);
         assert_eq!(settled(&mut group, &[1, 2, 3, 4, 5, 6, 7]).last(), Some(&(5, 2)));
+    }
+
+    #[test]
+    fn a_voter_is_added_only_in_the_place_of_one_that_is_gone() {
+        for (voters, nodes) in [(3, 4), (5, 7)] {
+            let ids = |from| (from..=nodes).map(Uuid::from_u128).collect::<BTreeSet<_>>();
+            let group = Group { voters: &ids(1) - &ids(voters + 1), learners: ids(voters + 1) };
+            let (new, gone) = (Uuid::from_u128(nodes), Uuid::from_u128(2));
+            assert_eq!(group.with_voter(new, &ids(1)), None);
+            let mut group = group.with_voter(new, &(&ids(1) - &[gone].into())).unwrap();
+            settled(&mut group, &(1..=nodes).filter(|node| *node != 2).collect::<Vec<_>>());
+            assert!(group.voters.contains(&new) && !group.voters.contains(&gone), "{group:?}");
+        }
     }
 }

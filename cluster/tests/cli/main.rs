@@ -12,6 +12,8 @@ mod masters;
 mod members;
 mod nexmark;
 mod prompt;
+mod quorum;
+mod recovery;
 mod ring;
 mod scripts;
 mod statements;

@@ -22,6 +22,8 @@ Examples:
   rainstorm masters
   rainstorm masters hand-over       another one leads
   rainstorm masters remove m2       it does not come back
+  rainstorm masters add m4          it votes in the place of one that is gone
+  rainstorm masters backup FILE     what files there are, and all small ones
 Most of those that vote have to be there: of 3 one may be gone, of 5 two. A new one is `rainstorm master --join`.";
 
 #[derive(Debug, Clone, Args)]
@@ -36,8 +38,37 @@ pub(crate) struct Masters {
     pub(crate) target: Target,
 }
 
+const RECOVER_HELP: &str = "\
+Stop all masters. Run this without --force on each directory that is left, and with it on the one whose log ends
+last: by term, then by index. Start that master, and have others join it. What only the lost masters had is gone.
+A former master that comes back takes no part, and joins as a new node when it is started once more.";
+
+const BACKUP_HELP: &str = "\
+A backup has the catalog, the jobs, and files up to 32 KiB. Of larger files it has the names of their chunks, which
+stay on the nodes until the files are removed; `rainstorm fs get -r` copies their bytes.";
+
+const RESTORE_HELP: &str = "\
+Stop all masters first. The directory is a new one, or that of a master whose log is damaged. Once its master runs,
+nodes remove the chunks of all files that are newer than the backup; `rainstorm fs fsck` tells what older ones lack.";
+
+/// The data directory of a master that does not run.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Directory {
+    /// The master's data directory
+    #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
+    pub(crate) data: PathBuf,
+}
+
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum MastersCommand {
+    /// Have a master vote that has joined, once it has caught up
+    Add {
+        /// Its name
+        #[arg(value_name = "NODE")]
+        name: String,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Take out a master that does not come back
     Remove {
         /// Its name
@@ -50,6 +81,31 @@ pub(crate) enum MastersCommand {
     HandOver {
         #[command(flatten)]
         target: Target,
+    },
+    /// Make a stopped master the only one, where most are lost for good
+    #[command(after_help = RECOVER_HELP)]
+    Recover {
+        /// Do it, although writes that were acknowledged may be lost
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        directory: Directory,
+    },
+    /// Write what the masters know into a local file
+    #[command(after_help = BACKUP_HELP)]
+    Backup {
+        /// The file
+        file: PathBuf,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Make the data directory of a cluster's only master from a backup
+    #[command(after_help = RESTORE_HELP)]
+    Restore {
+        /// The backup
+        file: PathBuf,
+        #[command(flatten)]
+        directory: Directory,
     },
 }
 

@@ -1,56 +1,79 @@
 //! `rainstorm masters`: who keeps the cluster's files and jobs.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
 use arrow::error::ArrowError;
 use bytes::Bytes;
+use rainstorm_engine::time::{Clock as _, ClockRef, SystemClock};
 use rainstorm_proto::masters::masters_client::MastersClient;
-use rainstorm_proto::masters::{DescribeReply, DescribeRequest, HandOverRequest, RemoveRequest};
+use rainstorm_proto::masters::{
+    AddRequest, DescribeReply, DescribeRequest, HandOverRequest, RemoveRequest,
+};
 use rainstorm_proto::membership::MemberStatus;
+use tonic::{Code, Status};
 use uuid::Uuid;
 
+use super::bootstrap::{recover, restore};
 use crate::cli::Context;
 use crate::cli::args::{Masters, MastersCommand};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
-use crate::cli::output::{Format, show_batch, write_pages};
+use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_leader;
 use crate::deadline::Connection;
+use crate::dial::Caller;
+use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::fs::Backup;
+use crate::membership::find_cluster;
+use crate::raft::wire;
 
-/// Lists the masters, takes one out, or has another one lead.
+/// How long a change of the masters may have to wait, for another one or for a learner to catch up.
+const CHANGE_TIMEOUT: Duration = Duration::from_mins(1);
+/// Time between two tries.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Lists the masters, changes who they are, or saves and restores what they know.
 pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> {
-    let mut operation = context.interrupt.begin();
-    let work = async {
-        let target = match &masters.command {
-            None => &masters.target,
-            Some(MastersCommand::Remove { target, .. } | MastersCommand::HandOver { target }) => {
-                target
-            }
-        };
+    let reach = async |target| {
         let (channel, members) = reach_leader(target, context).await?;
-        let mut leader = MastersClient::new(channel);
-        match &masters.command {
-            None => list(&mut leader, &members, masters).await,
-            Some(MastersCommand::Remove { name, .. }) => remove(&mut leader, &members, name).await,
-            Some(MastersCommand::HandOver { .. }) => {
-                let handed_over = leader.hand_over(HandOverRequest {}).await;
+        let client = MastersClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        Ok::<_, CliError>(Leader { client, members })
+    };
+    let work = async {
+        let Some(command) = &masters.command else {
+            return list(reach(&masters.target).await?, masters).await;
+        };
+        match command {
+            MastersCommand::Add { name, target } => add(reach(target).await?, name).await,
+            MastersCommand::Remove { name, target } => remove(reach(target).await?, name).await,
+            MastersCommand::HandOver { target } => {
+                let handed_over = reach(target).await?.client.hand_over(HandOverRequest {}).await;
                 handed_over.map(drop).map_err(|status| CliError::status(&status))
             }
+            MastersCommand::Recover { force, directory } => recover(&directory.data, *force),
+            MastersCommand::Backup { file, target } => {
+                backup(reach(target).await?, file, context).await
+            }
+            MastersCommand::Restore { file, directory } => restore(file, &directory.data),
         }
     };
-    operation.or_interrupted(work).await
+    context.interrupt.begin().or_interrupted(work).await
 }
 
-async fn list(
-    leader: &mut MastersClient<Connection>,
-    members: &[MemberStatus],
-    masters: &Masters,
-) -> Result<()> {
-    let reply = leader.describe(DescribeRequest {}).await;
+/// The master that leads, and all nodes.
+struct Leader {
+    client: MastersClient<Connection>,
+    members: Vec<MemberStatus>,
+}
+
+async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Result<()> {
+    let reply = client.describe(DescribeRequest {}).await;
     let reply = reply.map_err(|status| CliError::status(&status))?.into_inner();
-    let rows = table(&reply, members);
+    let rows = table(&reply, &members);
     let rows = rows.map_err(|error| CliError::failed("show masters", &error))?;
     write_pages(&show_batch(&rows, masters.format)?)?;
     let votes = reply.masters.iter().filter(|master| master.votes).count();
@@ -91,12 +114,8 @@ fn text_of(node: &Bytes) -> String {
 }
 
 /// Takes a master out that does not come back.
-async fn remove(
-    leader: &mut MastersClient<Connection>,
-    members: &[MemberStatus],
-    name: &str,
-) -> Result<()> {
-    let reply = leader.describe(DescribeRequest {}).await;
+async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()> {
+    let reply = client.describe(DescribeRequest {}).await;
     let reply = reply.map_err(|status| CliError::status(&status))?.into_inner();
     let masters: Vec<String> = reply.masters.iter().map(|master| text_of(&master.node)).collect();
     let is_meant = |member: &&MemberStatus| {
@@ -113,7 +132,49 @@ async fn remove(
             "master {name} is running: stop it first, or it would be taken in again"
         )));
     }
-    let node = Bytes::copy_from_slice(node.as_bytes());
-    let removed = leader.remove(RemoveRequest { node }).await;
-    removed.map(drop).map_err(|status| CliError::status(&status))
+    change(async || client.remove(RemoveRequest { node: wire::bytes(node) }).await).await
+}
+
+/// Has a master vote that runs.
+async fn add(Leader { mut client, members }: Leader, name: &str) -> Result<()> {
+    let is_meant = |member: &&MemberStatus| {
+        (member.name == name || member.uuid == name)
+            && member.state == "alive"
+            && member.roles.iter().any(|role| role == "master")
+    };
+    let node = members.iter().find(is_meant).and_then(|member| member.uuid.parse().ok());
+    let none = format!("no master {name} is running: start it with `rainstorm master --join`");
+    let node = node.ok_or(CliError::new(none))?;
+    change(async || client.add(AddRequest { node: wire::bytes(node) }).await).await
+}
+
+/// Asks for a change of the masters until the leader is ready for it.
+async fn change<T>(mut ask: impl AsyncFnMut() -> Result<T, Status>) -> Result<()> {
+    let deadline = SystemClock.instant() + CHANGE_TIMEOUT;
+    loop {
+        match ask().await {
+            Ok(_) => return Ok(()),
+            Err(status) if status.code() != Code::Unavailable => {
+                return Err(CliError::status(&status));
+            }
+            Err(status) if SystemClock.instant() > deadline => {
+                return Err(CliError::new(status.message()));
+            }
+            Err(_) => SystemClock.sleep(CHANGE_INTERVAL).await,
+        }
+    }
+}
+
+async fn backup(Leader { client, members }: Leader, file: &Path, context: &Context) -> Result<()> {
+    let alive = members.into_iter().filter(|member| member.state == "alive");
+    let addresses: Vec<_> = alive.map(|member| member.address).collect();
+    let (caller, clock) =
+        (Caller::of_command(context.key.clone()), Arc::new(SystemClock) as ClockRef);
+    let cluster = find_cluster(&addresses, None, &caller, &clock).await;
+    let cluster =
+        cluster.map_err(|(node, reason)| CliError::new(format!("{node} says: {reason}")))?;
+    let backup = Backup::take(client, cluster.cluster_id).await?;
+    let text = format!("saved {}\n", backup.describe());
+    backup.write(file)?;
+    write_results(text.as_bytes())
 }

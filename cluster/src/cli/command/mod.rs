@@ -1,5 +1,6 @@
 //! What each command does.
 
+mod bootstrap;
 pub(crate) mod files;
 mod fsck;
 mod jobs;
@@ -13,6 +14,7 @@ mod run;
 mod serve;
 mod sql;
 
+pub(super) use bootstrap::init;
 pub(super) use files::files;
 pub(super) use jobs::{cancel, jobs, savepoint};
 pub(super) use local::local;

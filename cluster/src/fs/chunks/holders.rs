@@ -244,7 +244,8 @@ impl Chunks {
         (layout.epoch.replicas.clamp(1, nodes.len()), nodes)
     }
 
-    fn reachable(&self) -> BTreeSet<Uuid> {
+    /// Returns the nodes that answer, and this one.
+    pub(crate) fn reachable(&self) -> BTreeSet<Uuid> {
         let others = self.inner.peers.as_ref().map(|peers| peers.alive());
         others.into_iter().flatten().map(|(node, _)| node).chain([self.inner.own]).collect()
     }

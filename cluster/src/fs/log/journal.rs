@@ -14,6 +14,12 @@ use crate::fs::disk::DiskRef;
 use crate::fs::error::{FsError, Result};
 use crate::raft::{Ballot, Entry, Group};
 
+/// Where log and snapshots are, in the directory of a node's files.
+pub(super) const DIRECTORY: &str = "records";
+/// A file that says that the log is no longer that of its cluster.
+const SUPERSEDED_FILE: &str = "superseded";
+const SUPERSEDED: &str = "the masters were recovered or restored without this one";
+
 /// The log of a node's disk, which is written to, and the snapshot that is made meanwhile.
 #[derive(Debug)]
 pub(crate) struct Journal {
@@ -36,7 +42,10 @@ impl Journal {
         snapshot_after_bytes: u64,
         group: Group,
     ) -> Result<(Self, Known)> {
-        let directory = directory.join("records");
+        let directory = directory.join(DIRECTORY);
+        if disk.exists(&directory.join(SUPERSEDED_FILE)) {
+            return Err(FsError::corrupt(directory.display().to_string(), SUPERSEDED));
+        }
         prepare(&disk, &directory)
             .map_err(FsError::io(format!("prepare {}", directory.display())))?;
         let (log, known) = recover(&disk, &directory, group)?;
@@ -58,6 +67,15 @@ impl Journal {
             ..proto::Frame::default()
         };
         self.log.append(&frame.encode_to_vec())
+    }
+
+    /// Notes that the log is never to be opened again, and returns why the node cannot go on.
+    pub(super) fn mark_superseded(&self) -> FsError {
+        let path = self.directory.join(SUPERSEDED_FILE);
+        match self.disk.write_atomically(&path, [SUPERSEDED]) {
+            Ok(()) => FsError::Invalid(format!("{SUPERSEDED}: started again, it joins them anew")),
+            Err(error) => FsError::io(format!("write {}", path.display()))(error),
+        }
     }
 
     /// Tells whether it is time for a snapshot.

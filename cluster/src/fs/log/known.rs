@@ -74,6 +74,8 @@ impl Known {
 
 /// Puts together what frames say: those of a snapshot, then those of the log behind it.
 pub(crate) struct Replay {
+    /// Whose backup it is, if it is one.
+    pub(super) cluster_id: Option<Uuid>,
     known: Known,
     entries: VecDeque<Entry>,
     /// How many records the snapshot has, as its last frame says.
@@ -88,7 +90,13 @@ impl Replay {
         let (ballot, base) = (Ballot::default(), Position::default());
         let saved = Saved { ballot, base, group, entries: Vec::new() };
         let known = Known { state: State::default(), saved };
-        Self { known, entries: VecDeque::new(), total: None, is_replicated: false }
+        Self {
+            cluster_id: None,
+            known,
+            entries: VecDeque::new(),
+            total: None,
+            is_replicated: false,
+        }
     }
 
     /// Takes the next frame.
@@ -97,7 +105,8 @@ impl Replay {
     /// `Corrupt`.
     pub(crate) fn take(&mut self, frame: proto::Frame, file: &str) -> Result<()> {
         let damaged = |reason: &str| FsError::corrupt(file, reason);
-        let proto::Frame { mutations, total, ballot, entries, base } = frame;
+        let proto::Frame { mutations, total, ballot, entries, base, cluster_id } = frame;
+        self.cluster_id = self.cluster_id.or(Uuid::from_slice(&cluster_id).ok());
         let Known { state, saved } = &mut self.known;
         self.total = total;
         self.is_replicated |= base.is_some() || ballot.is_some() || !entries.is_empty();

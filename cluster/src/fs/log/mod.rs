@@ -1,9 +1,11 @@
 //! The log of what is asked of the records, on this node's disk and, where there are several masters, on
 //! theirs.
 //!
-//! `replica` hands requests to its `keeper`, a thread that runs the protocol; `journal` is what the disk knows: `snapshot`s, and `file`s of what came after
-//! them, both of `frame`s.
+//! `replica` hands requests to its `keeper`, a thread that runs the protocol. The `journal` writes down what is
+//! `known`: `snapshot`s, and `file`s of what came after them, both of `frame`s. `stored` is a log while nothing runs
+//! it, and `backup` a copy of what it says.
 
+pub(crate) mod backup;
 pub(crate) mod file;
 pub(crate) mod frame;
 pub(crate) mod journal;
@@ -12,6 +14,7 @@ pub(crate) mod known;
 mod proposed;
 pub(crate) mod replica;
 pub(crate) mod snapshot;
+pub(crate) mod stored;
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -14,12 +13,12 @@ use uuid::Uuid;
 
 use super::keeper::Keeper;
 use super::known::Known;
+use super::stored::StoredLog;
 use crate::fs::chunks::references::{Pins, References};
-use crate::fs::disk::DiskRef;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::Request;
 use crate::fs::records::table::Table;
-use crate::raft::{Group, Index, Message, Term};
+use crate::raft::{Index, Message, Term};
 
 /// What may wait for the thread.
 const QUEUE: usize = 1024;
@@ -92,23 +91,25 @@ pub(super) enum Asked {
     Progress(oneshot::Sender<Progress>),
     /// All masters that are there.
     Tend(BTreeSet<Uuid>),
+    Add {
+        node: Uuid,
+        present: BTreeSet<Uuid>,
+        reply: Reply,
+    },
     Remove {
         node: Uuid,
         reply: Reply,
     },
     HandOver,
+    Stop,
 }
 
 pub(super) type Reply = oneshot::Sender<Result<()>>;
 
 /// Where a replica lives and who it is.
-pub(crate) struct Config<'a> {
-    pub(crate) disk: DiskRef,
-    pub(crate) directory: &'a Path,
-    pub(crate) snapshot_after_bytes: u64,
+pub(crate) struct Config {
+    pub(crate) stored: StoredLog,
     pub(crate) node: Uuid,
-    /// Who decides where the directory knows nothing yet.
-    pub(crate) founders: Group,
     pub(crate) clock: ClockRef,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) lead: watch::Sender<Lead>,
@@ -123,12 +124,12 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    /// Reads what the disk knows and goes on from there. The runtime does what [`Peers`] take time for.
+    /// Goes on with what the disk knows. The runtime does what [`Peers`] take time for.
     ///
     /// # Errors
-    /// `Corrupt`, `Version`, `Io`.
+    /// `Failed` where the log cannot be written, `Io`.
     pub(crate) fn open(
-        config: Config<'_>,
+        config: Config,
         references: Arc<References>,
         runtime: Handle,
     ) -> Result<(Self, Arc<Table>)> {
@@ -193,6 +194,14 @@ impl Replica {
         }
     }
 
+    /// Has a learner vote, in the place of a voter that is not `present` where they would be too many.
+    ///
+    /// # Errors
+    /// `Invalid` where there is no such voter; others may pass.
+    pub(crate) async fn add(&self, node: Uuid, present: BTreeSet<Uuid>) -> Result<()> {
+        self.ask(|reply| Asked::Add { node, present, reply }).await?
+    }
+
     /// Takes a node out of the log, which does not forget it.
     ///
     /// # Errors
@@ -206,6 +215,15 @@ impl Replica {
         if let Some(asked) = &self.asked {
             // Who leads is told by `lead`.
             let _ = asked.send(Asked::HandOver).await;
+        }
+    }
+
+    /// Ends the node's part in the log, and waits for a snapshot that is being written.
+    pub(crate) async fn stop(&self) {
+        if let Some(asked) = &self.asked
+            && asked.send(Asked::Stop).await.is_ok()
+        {
+            asked.closed().await;
         }
     }
 

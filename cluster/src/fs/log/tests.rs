@@ -15,12 +15,12 @@ use super::file::Log;
 use super::frame::HEADER_BYTES;
 use super::replica::{Alone, Config, Replica};
 use super::snapshot::numbered;
+use super::stored::StoredLog;
 use crate::fs::disk::{DiskRef, RealDisk};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Condition, Operation, Request};
 use crate::fs::records::record::Record;
 use crate::fs::records::table::Table;
-use crate::raft::Group;
 
 /// Records as they were asked for, once each.
 fn put(path: &str, content: &'static str) -> Request {
@@ -33,13 +33,12 @@ fn disk() -> DiskRef {
 }
 
 fn open_with(directory: &Path, snapshot_after_bytes: u64) -> Result<(Replica, Arc<Table>)> {
+    let node = Uuid::from_u128(1);
+    let files = crate::fs::Config::new(directory.to_owned(), node, Arc::new(SystemClock));
     let config = Config {
-        disk: disk(),
-        directory,
-        snapshot_after_bytes,
-        node: Uuid::from_u128(1),
+        stored: StoredLog::open_or_found(&crate::fs::Config { snapshot_after_bytes, ..files })?,
+        node,
         clock: Arc::new(SystemClock),
-        founders: Group::of(Uuid::from_u128(1)),
         peers: Arc::new(Alone),
         lead: watch::Sender::default(),
     };

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Operation, Request};
 use crate::fs::sdfs::Sdfs;
-use crate::ring::epoch::{Disk, Epoch};
+use crate::ring::epoch::{Disk, Epoch, Node, State};
 use crate::ring::watch::Watch;
 
 /// How many nodes have each chunk, where there are as many.
@@ -31,6 +31,20 @@ impl Sdfs {
         if let Err(error) = self.begin_epoch(next).await {
             tracing::debug!(error = %error, "the epoch stays for now");
         }
+    }
+
+    /// Begins the first epoch of a cluster, in which this node has all chunks.
+    ///
+    /// # Errors
+    /// `Invalid` where there has been one.
+    pub(crate) async fn begin_first_epoch(&self) -> Result<()> {
+        let node = Node { state: State::Active, disk: Disk { zone: "".into(), weight: 1 } };
+        self.begin_epoch(Epoch {
+            number: 1,
+            replicas: REPLICAS,
+            nodes: [(self.node(), node)].into(),
+        })
+        .await
     }
 
     /// Has a node own nothing any more, so that it gives its chunks to others.

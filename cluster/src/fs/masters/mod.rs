@@ -7,7 +7,7 @@ mod network;
 mod service;
 
 pub(crate) use self::catalogue::Remote;
-pub(crate) use self::network::{Lines, Network};
+pub(crate) use self::network::{Lines, Network, fetch_snapshot};
 pub(crate) use self::service::MastersServer;
 
 #[cfg(test)]

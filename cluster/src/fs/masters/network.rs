@@ -89,12 +89,12 @@ impl LogPeers for Lines {
 
     fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Known>> {
         let client = self.0.client(from);
-        Box::pin(async move { Ok(fetch_snapshot(client?).await?.finish()) })
+        Box::pin(async move { fetch_snapshot(client?).await })
     }
 }
 
 /// Asks a master for all that it knows.
-pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Result<Replay> {
+pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Result<Known> {
     const NAME: &str = "the snapshot of a master";
     let failed = |status| remote(&status);
     let mut frames = master.snapshot(proto::SnapshotRequest {}).await.map_err(failed)?.into_inner();
@@ -103,5 +103,5 @@ pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Res
         replay.take(frame, NAME)?;
     }
     replay.check_complete(NAME)?;
-    Ok(replay)
+    Ok(replay.finish())
 }

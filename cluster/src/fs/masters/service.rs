@@ -43,6 +43,7 @@ impl Masters for MastersServer {
         &self,
         _: Request<proto::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
+        self.0.catch_up().await.map_err(fs_status)?;
         let known = self.0.replica().know().await.map_err(fs_status)?;
         Ok(Response::new(stream::iter(known.into_frames()).map(Ok).boxed()))
     }
@@ -121,6 +122,15 @@ impl Masters for MastersServer {
             last: progress.last,
             masters: voters.chain(learners).collect(),
         }))
+    }
+
+    async fn add(
+        &self,
+        request: Request<proto::AddRequest>,
+    ) -> Result<Response<proto::AddReply>, Status> {
+        let node = node(&request.into_inner().node)?;
+        self.0.replica().add(node, self.0.chunks().reachable()).await.map_err(fs_status)?;
+        Ok(Response::new(proto::AddReply {}))
     }
 
     async fn remove(

@@ -20,8 +20,9 @@ use uuid::Uuid;
 use super::MastersServer;
 use crate::dial::Caller;
 use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::fs::disk::simulated::{Call, SimulatedDisk};
 use crate::fs::records::record::ChunkRef;
-use crate::fs::{ChunksServer, Config, Masters, Sdfs, SdfsStore};
+use crate::fs::{ChunksServer, Config, Masters, Sdfs, SdfsStore, StoredLog};
 use crate::membership::{Event, Health, Member, Membership, NodeId, Role};
 use crate::ring::epoch::Disk;
 use crate::ring::watch::Watch;
@@ -64,15 +65,15 @@ impl Drop for Running {
 }
 
 struct Cluster {
-    directory: tempfile::TempDir,
+    disks: [SimulatedDisk; 4],
     addresses: Arc<Addresses>,
     running: Vec<Option<Running>>,
 }
 
 impl Cluster {
     async fn start(masters: usize) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let mut cluster = Self { directory, addresses: Arc::default(), running: Vec::new() };
+        let mut cluster =
+            Self { disks: Default::default(), addresses: Arc::default(), running: Vec::new() };
         for number in 0..masters {
             cluster.running.push(None);
             cluster.run(number).await;
@@ -103,15 +104,14 @@ impl Cluster {
             addresses.retain(|member| member.uuid != node);
             addresses.push(member);
         }
-        let path = self.directory.path().join(number.to_string());
-        let mut config = Config::new(path, node, Arc::new(SystemClock));
+        let mut config = Config::new("/data".into(), node, Arc::new(SystemClock));
         config.snapshot_after_bytes = 20_000;
-        config.masters = Some(Masters {
-            members: Arc::clone(&self.addresses) as _,
-            caller: Caller::default(),
-            founds: number == 0,
-        });
-        let fs = runtime.spawn(Sdfs::open(config)).await.unwrap().unwrap();
+        config.disk = self.disks[number].shared();
+        config.masters =
+            Some(Masters { members: Arc::clone(&self.addresses) as _, caller: Caller::default() });
+        let open = if number == 0 { StoredLog::open_or_found } else { StoredLog::open_or_join };
+        let stored = open(&config).unwrap();
+        let fs = runtime.spawn(Sdfs::start(config, stored)).await.unwrap().unwrap();
         let service = masters_server::MastersServer::new(MastersServer(fs.clone()))
             .max_decoding_message_size(MAX_MESSAGE_BYTES);
         let chunks = chunks_server::ChunksServer::new(ChunksServer(fs.chunks().clone()))
@@ -127,7 +127,7 @@ impl Cluster {
         self.running[number] = Some(Running { fs, runtime: Some(runtime) });
     }
 
-    /// Stops a master without a word.
+    /// Cuts the power of a master.
     async fn kill(&mut self, number: usize) {
         let mut running = self.running[number].take().unwrap();
         let stop = move || {
@@ -135,6 +135,7 @@ impl Cluster {
             drop(running);
         };
         tokio::task::spawn_blocking(stop).await.unwrap();
+        self.disks[number] = self.disks[number].after_crash(0);
     }
 
     fn all(&self) -> impl Iterator<Item = &Running> {
@@ -195,6 +196,28 @@ impl Cluster {
             let chunks = it.fs.table().get(path).unwrap().0.chunks.chunks.clone();
             !chunks.is_empty() && chunks.iter().all(|chunk| is_right(it, chunk))
         })
+    }
+
+    /// Waits until all masters have all of the log. Returns the term, and how often each has synced its disk.
+    async fn syncs(&self) -> (u64, [usize; 3]) {
+        let mut term = 0;
+        for Running { fs, .. } in self.all() {
+            fs.catch_up().await.unwrap();
+            term = fs.replica().progress().await.unwrap().term;
+        }
+        (term, [0, 1, 2].map(|number| self.disks[number].count(Call::Sync)))
+    }
+
+    /// Returns how often each master syncs its disk for some work, which is repeated if there was an election.
+    async fn count_syncs(&self, work: impl AsyncFn()) -> [usize; 3] {
+        loop {
+            let (term, before) = self.syncs().await;
+            work().await;
+            let (term_after, after) = self.syncs().await;
+            if term == term_after {
+                return [0, 1, 2].map(|number| after[number] - before[number]);
+            }
+        }
     }
 
     async fn write(&self, path: &str, bytes: Bytes) {
@@ -292,4 +315,39 @@ async fn of_racing_writers_at_a_changing_lead_each_step_is_taken_once() {
         }
     }
     assert!(done > 10, "{done}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_is_one_sync_on_each_master_and_none_waits_for_another() {
+    let cluster = Cluster::start(3).await;
+    let write = async || {
+        let disks = cluster.disks[..3].to_vec();
+        for disk in &disks {
+            disk.stall(Call::Sync, "log-");
+        }
+        let all_at_once = tokio::task::spawn_blocking(move || {
+            disks.iter().for_each(SimulatedDisk::wait_for_stall);
+            disks.iter().for_each(SimulatedDisk::resume);
+        });
+        cluster.write("file", vec![1; 4096].into()).await;
+        all_at_once.await.unwrap();
+    };
+    assert_eq!(cluster.count_syncs(write).await, [1, 1, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_that_come_during_a_sync_share_the_next() {
+    let cluster = Cluster::start(3).await;
+    let write = async || {
+        let files = cluster.files().await;
+        let paths = futures::stream::iter((0..50).map(|number| Ok(Path::from(number.to_string()))));
+        for disk in &cluster.disks {
+            disk.stall(Call::Sync, "log-");
+        }
+        let deletes = files.delete_stream(Box::pin(paths)).try_collect::<Vec<_>>();
+        let resume = async { cluster.disks.iter().for_each(SimulatedDisk::resume) };
+        let _ = futures::join!(tokio::task::unconstrained(deletes), resume);
+    };
+    let syncs = cluster.count_syncs(write).await;
+    assert!(syncs.iter().all(|syncs| (1..=2).contains(syncs)), "{syncs:?}");
 }

@@ -32,7 +32,7 @@ use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::reach::{not_running, owner, route};
-use crate::fs::{Config, RemoteStore, Sdfs, SdfsStore};
+use crate::fs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 use crate::identity::DataDirectory;
 
 /// Looks into the cluster's files and copies to and from them.
@@ -78,7 +78,7 @@ impl Files {
     }
 }
 
-pub(crate) async fn open(target: &FsTarget, creates: bool, context: &Context) -> Result<Files> {
+async fn open(target: &FsTarget, creates: bool, context: &Context) -> Result<Files> {
     if let Some(node) = &target.master {
         return remote(node, context).await;
     }
@@ -99,11 +99,27 @@ pub(crate) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
             target.data.display()
         )));
     }
-    let directory =
-        DataDirectory::open_files(&target.data).map_err(|error| CliError::from_error(&error))?;
+    at_rest(&target.data).await?.ok_or_else(|| {
+        CliError::new(format!(
+            "{} is one of several nodes and cannot tell alone what files there are: start the masters and name \
+             one with --master HOST:PORT; where most are lost, see `rainstorm masters recover`",
+            target.data.display()
+        ))
+})
+}
+
+/// Opens the files of a directory that nobody holds; `None` unless its node is a cluster's only master.
+pub(crate) async fn at_rest(data: &LocalPath) -> Result<Option<Files>> {
+    let directory = DataDirectory::open_files(data)?;
     let config = Config::of(&directory, Arc::new(SystemClock));
-    let fs = Sdfs::open(config).await.map_err(|error| CliError::from_error(&error))?;
-    Ok(Files::AtRest(SdfsStore::new(fs), directory))
+    if directory.identity().cluster_id.is_some() && !StoredLog::exists(&config) {
+        return Ok(None);
+    }
+    let log = StoredLog::open_or_found(&config)?;
+    if !log.is_only_of(config.node) {
+        return Ok(None);
+    }
+    Ok(Some(Files::AtRest(SdfsStore::new(Sdfs::start(config, log).await?), directory)))
 }
 
 async fn remote(address: &str, context: &Context) -> Result<Files> {

@@ -15,8 +15,8 @@ use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use self::follow::Following;
 use self::show::Shown;
 use crate::cli::Context;
-use crate::cli::args::{FsTarget, Logs, Target};
-use crate::cli::command::files::{Files, open};
+use crate::cli::args::{Logs, Target};
+use crate::cli::command::files::{self, Files};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::write_results;
@@ -97,10 +97,9 @@ async fn at_rest(
         let data = data.display();
         return Err(CliError::new(format!("no cluster is running on {data}: nothing to follow")));
     }
-    // A worker has none.
     let has_files = data.join(FILES_DIRECTORY).is_dir();
-    let target = FsTarget { master: None, data: data.clone() };
-    let files = if has_files { Some(open(&target, false, context).await?) } else { None };
+    // Only a cluster's one master has lines of other nodes.
+    let files = if has_files { files::at_rest(data).await? } else { None };
     let uuid = match &files {
         Some(Files::AtRest(_, directory)) => directory.identity().node_id,
         _ => uuid::Uuid::nil(),

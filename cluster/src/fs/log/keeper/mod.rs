@@ -2,8 +2,9 @@
 //! what is decided.
 
 mod snapshots;
+mod voters;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use super::journal::Journal;
 use super::known::Known;
 use super::proposed::{Proposals, Proposed, answer, size_of_request};
 use super::replica::{Asked, Config, Lead, Peers, Progress, Reply};
+use super::stored::{StoredLog, supersedes};
 use crate::fs::chunks::references::{Pins, References};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Command, Request};
@@ -31,8 +33,6 @@ const COMMAND_BYTES: usize = 1 << 20;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a leader's word may take before it is asked again.
 const READ_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many entries a node may lack that is to vote.
-const CAUGHT_UP: Index = 1000;
 
 /// Reads that wait for a leader's word.
 struct Reading {
@@ -79,17 +79,18 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Reads what the disk knows. A node that decides alone knows by this all that it ever did.
+    /// Goes on with what the disk knows. A node that decides alone knows by this all that it ever did.
     pub(super) fn open(
-        config: Config<'_>,
+        config: Config,
         references: Arc<References>,
         runtime: Handle,
         answers: mpsc::WeakSender<Asked>,
     ) -> Result<Self> {
-        let Config { disk, directory, snapshot_after_bytes, node, founders, clock, peers, lead } =
-            config;
-        let (journal, known) = Journal::open(disk, directory, snapshot_after_bytes, founders)?;
-        let Known { state, saved } = known;
+        let Config { stored, node, clock, peers, lead } = config;
+        if stored.is_newly_forced() {
+            tracing::warn!("the masters were recovered or restored: this one decides alone");
+        }
+        let StoredLog { journal, known: Known { state, saved } } = stored;
         let (seed, applied) = (crate::identity::unique_id().as_u64_pair().0, saved.base.index);
         let timers = Builder::new_current_thread().enable_time().build();
         let mut keeper = Self {
@@ -136,6 +137,8 @@ impl Keeper {
                 match asked {
                     Asked::Change { request, pins, reply } => changes.push((request, pins, reply)),
                     Asked::Read { reply } => reads.push(reply),
+                    // Before the queue closes, by which others know that the directory is quiet.
+                    Asked::Stop => return drop(self),
                     other => self.take(other),
                 }
             }
@@ -165,14 +168,9 @@ impl Keeper {
 
     /// Takes what other nodes say, and what people ask of the log itself.
     fn take(&mut self, asked: Asked) {
-        let now = self.clock.instant();
         match asked {
-            Asked::Change { .. } | Asked::Read { .. } => {}
-            Asked::Message(from, message) => {
-                if self.failed.is_none() {
-                    self.raft.handle_message(now, from, message);
-                }
-            }
+            Asked::Change { .. } | Asked::Read { .. } | Asked::Stop => {}
+            Asked::Message(from, message) => self.hear(from, message),
             Asked::Fetched(known) => {
                 self.is_fetching = false;
                 match known {
@@ -192,39 +190,22 @@ impl Keeper {
                 // Who asked may have gone.
                 let _ = reply.send(Progress { term, last, reached });
             }
-            Asked::Tend(present) => self.tend(now, &present),
-            Asked::Remove { node, reply } => {
-                let group = self.raft.group().without(node);
-                if group == *self.raft.group() {
-                    let text = format!("{node} is none of the masters");
-                    return answer(vec![reply], &Err(FsError::Invalid(text)));
-                }
-                let changed = self.raft.change_group(now, group).map_err(|error| match error {
-                    raft::ChangeError::NotLeading => FsError::NotLeading,
-                    other => FsError::Invalid(other.to_string()),
-                });
-                answer(vec![reply], &changed);
-            }
+            Asked::Tend(present) => self.tend(&present),
+            Asked::Add { node, present, reply } => answer(vec![reply], &self.add(node, present)),
+            Asked::Remove { node, reply } => answer(vec![reply], &self.remove(node)),
             Asked::HandOver => self.raft.hand_over(),
         }
     }
 
-    /// Lets those decide that are there and have the log.
-    fn tend(&mut self, now: Instant, present: &BTreeSet<Uuid>) {
-        if !self.raft.leads() {
+    fn hear(&mut self, from: Uuid, message: Message) {
+        if self.failed.is_some() {
             return;
         }
-        let (last, reached) = (self.raft.last().index, self.raft.reached());
-        let has_caught_up =
-            |node| reached.iter().any(|(it, index)| *it == node && index + CAUGHT_UP > last);
-        let next = self.raft.group().next(self.own, present, has_caught_up);
-        if let Some(group) = next {
-            let (voters, learners) = (group.voters.len(), group.learners.len());
-            // Where another change is under way this one comes later.
-            if self.raft.change_group(now, group).is_ok() {
-                tracing::info!(voters, learners, "other masters decide from now on");
-            }
+        if supersedes(message.term, self.raft.ballot().term) {
+            let error = self.journal.mark_superseded();
+            return self.give_up(&error);
         }
+        self.raft.handle_message(self.clock.instant(), from, message);
     }
 
     /// Makes entries of requests.
@@ -397,6 +378,9 @@ impl Keeper {
         tracing::error!(error = %error, "file store takes no more writes");
         let error = FsError::Failed { reason: error.to_string() };
         self.proposed.refuse_from(0, &error);
+        let asked = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
+        let known = self.known.drain(..).flat_map(|(_, replies)| replies);
+        answer(asked.chain(known).collect(), &Err(error.clone()));
         self.failed = Some(error);
     }
 }

@@ -1,0 +1,139 @@
+//! A master's log while nothing runs it: it is read, set aside, or forced to go on without the other masters.
+//!
+//! Forcing breaks what Raft promises, for masters that were given up may come back with other entries and may even be
+//! a majority. So it begins a new *timeline*, a range of terms beyond all before. A master that hears of a later
+//! timeline than its own stops for good.
+
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::backup::Backup;
+use super::journal::{DIRECTORY, Journal};
+use super::known::Known;
+use super::snapshot::numbered;
+use crate::fs::config::Config;
+use crate::fs::error::{FsError, Result};
+use crate::raft::{Ballot, Content, Entry, Group, Position, Term};
+
+/// The terms of one timeline: an election each second for thirty years.
+const TIMELINE_TERMS: Term = 1_000_000_000;
+/// What the directory of a log that was set aside is called, before the id of the node whose it was.
+const SET_ASIDE: &str = "records-of-";
+
+/// Tells whether a term is of a later timeline than a node's own. One that has never heard of a term is of none.
+pub(super) fn supersedes(term: Term, own: Term) -> bool {
+    own > 0 && term / TIMELINE_TERMS > own / TIMELINE_TERMS
+}
+
+/// A log that has been read from a node's disk. All calls block on that.
+#[derive(Debug)]
+pub(crate) struct StoredLog {
+    pub(super) journal: Journal,
+    pub(super) known: Known,
+}
+
+impl StoredLog {
+    /// Tells whether a node's directory has any part of a log.
+    pub(crate) fn exists(Config { disk, directory, .. }: &Config) -> bool {
+        let directory = directory.join(DIRECTORY);
+        let lacks = |prefix| numbered(disk, &directory, prefix).is_ok_and(|files| files.is_empty());
+        disk.exists(&directory) && !(lacks("snapshot-") && lacks("log-"))
+    }
+
+    /// Reads a node's log. Where there is none it begins one in which it decides alone.
+    ///
+    /// # Errors
+    /// `Corrupt`, `Version`, `Io`.
+    pub(crate) fn open_or_found(config: &Config) -> Result<Self> {
+        Self::open(config, Group::of(config.node))
+    }
+
+    /// Reads a node's log. Where there is none it begins a blank one, which a leader has to fill.
+    ///
+    /// # Errors
+    /// `Corrupt`, `Version`, `Io`.
+    pub(crate) fn open_or_join(config: &Config) -> Result<Self> {
+        // One that does not say who decides is from before there were several masters.
+        if Self::exists(config) {
+            Self::open_or_found(config)
+        } else {
+            Self::open(config, Group::default())
+        }
+    }
+
+    fn open(config: &Config, group: Group) -> Result<Self> {
+        let Config { disk, directory, snapshot_after_bytes, .. } = config;
+        let (journal, known) =
+            Journal::open(Arc::clone(disk), directory, *snapshot_after_bytes, group)?;
+        Ok(Self { journal, known })
+    }
+
+    /// Returns where it ends.
+    pub(crate) fn last(&self) -> Position {
+        self.known.saved.entries.last().map_or(self.known.saved.base, |entry| entry.at)
+    }
+
+    /// Tells whether it has never had an entry.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.last().index == 0
+    }
+
+    /// Tells whether a node is its only master.
+    pub(crate) fn is_only_of(&self, node: Uuid) -> bool {
+        let saved = &self.known.saved;
+        let changed = saved.entries.iter().rev().find_map(|entry| match &entry.content {
+            Content::Group(group) => Some(group),
+            _ => None,
+        });
+        *changed.unwrap_or(&saved.group) == Group::of(node)
+    }
+
+    /// Makes a node the only master, on a new timeline. All entries count from then on, committed or not.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn force(&mut self, node: Uuid) -> Result<()> {
+        let term = (self.known.saved.ballot.term + 1).next_multiple_of(TIMELINE_TERMS);
+        let at = Position { term, index: self.last().index + 1 };
+        self.known.saved.ballot = Ballot { term, vote: Some(node) };
+        self.known.saved.entries.push(Entry { at, content: Content::Group(Group::of(node)) });
+        self.journal.replace(self.known.clone())
+    }
+
+    /// Tells whether it has not run since it was forced.
+    pub(super) fn is_newly_forced(&self) -> bool {
+        let term = self.known.saved.ballot.term;
+        term > 0 && term.is_multiple_of(TIMELINE_TERMS)
+    }
+
+    /// Takes a backup in the place of all that it has, and is [forced](Self::force).
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn restore(&mut self, backup: Backup, node: Uuid) -> Result<()> {
+        self.known = backup.known;
+        self.force(node)
+    }
+
+    /// Moves what is left of a node's log out of the way. The node has forgotten its votes then, and must get
+    /// another id before it has a log again.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn set_aside(Config { disk, directory, node, .. }: &Config) -> Result<()> {
+        let (log, aside) =
+            (directory.join(DIRECTORY), directory.join(format!("{SET_ASIDE}{node}")));
+        let moved = if disk.exists(&log) { disk.rename(&log, &aside) } else { Ok(()) };
+        // Also where nothing was left, its name tells who the node was.
+        moved
+            .and_then(|()| disk.create_directories(&aside))
+            .map_err(FsError::io(format!("set {} aside", log.display())))
+    }
+
+    /// Returns the ids that a node had whose logs were set aside.
+    pub(crate) fn former_nodes(Config { disk, directory, .. }: &Config) -> Vec<Uuid> {
+        let names = disk.list(directory).unwrap_or_default();
+        names.iter().filter_map(|name| name.strip_prefix(SET_ASIDE)?.parse().ok()).collect()
+    }
+}

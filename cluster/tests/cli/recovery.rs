@@ -1,0 +1,161 @@
+//! Masters whose disks are new, damaged, wiped or lost.
+
+use std::fs;
+use std::path::Path;
+
+use object_store::{Error, ObjectStoreExt as _};
+use rainstorm_cluster::fs::{FsError, FsErrorKind};
+
+use crate::quorum::{Quorum, eventually};
+
+/// Flips a bit in the first frame of a file.
+fn flip_bit(path: &Path) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[58] ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+/// Damages the log or the snapshot of a master.
+fn damage(quorum: &Quorum, name: &str, prefix: &str) {
+    let mut files = fs::read_dir(quorum.path(name).join("sdfs/records")).unwrap().flatten();
+    flip_bit(
+        &files.find(|file| file.file_name().to_string_lossy().starts_with(prefix)).unwrap().path(),
+    );
+}
+
+fn identity(quorum: &Quorum, name: &str, field: &str) -> String {
+    let identity = fs::read(quorum.path(name).join("identity")).unwrap();
+    serde_json::from_slice::<serde_json::Value>(&identity).unwrap()[field]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+#[tokio::test]
+async fn init_begins_a_cluster_once_and_foreign_directories_do_not_join_it() {
+    let mut quorum = Quorum::new();
+    let printed = quorum.succeeds("init --data a").await;
+    quorum.fails("init --data a", &format!("belongs to {} already", printed.trim())).await;
+    quorum.start("a").await;
+    assert_eq!(printed, format!("cluster {}\n", identity(&quorum, "a", "cluster_id")));
+    assert!(quorum.succeeds("ring --format csv --data a").await.contains("\na,active,"));
+
+    let join = format!("master --listen 127.0.0.1:0 --join {}", quorum.masters());
+    quorum.succeeds("init --data other").await;
+    quorum.fails(&format!("{join} --data other"), "cluster").await;
+    quorum.succeeds("fs put - /empty --data files").await;
+    quorum.fails(&format!("{join} --data files"), "has files of its own").await;
+}
+
+#[tokio::test]
+async fn a_master_whose_log_is_damaged_or_gone_takes_that_of_the_others_as_a_new_node() {
+    let mut quorum = Quorum::of_three().await;
+    quorum.put("small", 1).await;
+    quorum.put("large", 20_000).await;
+    for (name, damaged) in [("b", Some("log-")), ("c", Some("snapshot-")), ("a", None)] {
+        let before = identity(&quorum, name, "node_id");
+        quorum.kill(name).await;
+        match damaged {
+            Some(prefix) => damage(&quorum, name, prefix),
+            None => fs::remove_dir_all(quorum.path(name).join("sdfs")).unwrap(),
+        }
+        quorum.start(name).await;
+        assert!(quorum.said(name).contains("is damaged"), "{}", quorum.said(name));
+        assert_ne!(identity(&quorum, name, "node_id"), before);
+        eventually("it meets the others", async || {
+            let ran = quorum.run(&format!("members --format json --data {name}")).await;
+            ran.stdout.lines().nth(2).map(drop)
+        })
+        .await;
+        quorum.settle(&["a", "b", "c"]).await;
+        quorum.check(name, "small", 1).await;
+        quorum.check(name, "large", 20_000).await;
+    }
+}
+
+#[tokio::test]
+async fn a_wiped_master_makes_no_majority_with_one_that_has_missed_a_write() {
+    let mut quorum = Quorum::of_three().await;
+    quorum.kill("c").await;
+    quorum.put("missed", 1).await;
+    quorum.kill("a").await;
+    quorum.kill("b").await;
+    quorum.start("c").await;
+    let store = quorum.store();
+    fs::remove_dir_all(quorum.path("b")).unwrap();
+    quorum.start("b").await;
+
+    let error = store.head(&"missed".into()).await.unwrap_err();
+    let Error::Generic { source, .. } = &error else { panic!("{error}") };
+    assert_eq!(source.downcast_ref().map(FsError::kind), Some(FsErrorKind::Unavailable));
+    assert!(error.to_string().contains("no majority of the 3 masters; missing: "), "{error}");
+
+    quorum.start("a").await;
+    eventually("b is added", async || {
+        (quorum.run("masters add b --data c").await.code == Some(0)).then_some(())
+    })
+    .await;
+    quorum.settle(&["a", "b", "c"]).await;
+    quorum.check("b", "missed", 1).await;
+    quorum.fails("masters add d --data c", "no master d is running").await;
+}
+
+#[tokio::test]
+async fn a_survivor_is_recovered_and_masters_that_were_given_up_do_not_outvote_it() {
+    let mut quorum = Quorum::of_three().await;
+    quorum.put("before", 1).await;
+    quorum.check("c", "before", 1).await;
+    quorum.fails("masters recover --force --data c", "is in use").await;
+    quorum.kill("c").await;
+    quorum.put("lost", 1).await;
+    quorum.kill("a").await;
+    quorum.kill("b").await;
+    quorum.fails("fs ls --data c", "is one of several nodes").await;
+    assert!(quorum.succeeds("logs --data c").await.contains("node starts"));
+    quorum.fails("masters recover --data c", "has the log up to term").await;
+    quorum.succeeds("masters recover --force --data c").await;
+    quorum.start("c").await;
+    assert!(quorum.said("c").contains("were recovered"), "{}", quorum.said("c"));
+    quorum.put("after", 1).await;
+
+    quorum.start("a").await;
+    quorum.start("b").await;
+    for name in ["a", "b"] {
+        eventually("it stops", async || quorum.said(name).find("without this one")).await;
+        quorum.kill(name).await;
+        quorum.start(name).await;
+    }
+    quorum.settle(&["a", "b", "c"]).await;
+    quorum.check("a", "before", 1).await;
+    quorum.check("b", "after", 1).await;
+    quorum.fails("fs cat /lost --data a", "does not exist").await;
+}
+
+#[tokio::test]
+async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
+    let mut quorum = Quorum::new();
+    quorum.start("a").await;
+    quorum.put("small", 1).await;
+    quorum.put("large", 20_000).await;
+    assert!(
+        quorum.succeeds("masters backup saved --data a").await.contains("of which 1 need chunks")
+    );
+    quorum.put("later", 1).await;
+    quorum.kill("a").await;
+
+    quorum.fails("masters restore saved --data a", "has a log that is whole").await;
+    damage(&quorum, "a", "log-");
+    quorum.fails("master --listen 127.0.0.1:0 --data a", "has lost its log").await;
+    quorum.succeeds("masters restore saved --data a").await;
+    quorum.start("a").await;
+    quorum.check("a", "large", 20_000).await;
+    quorum.fails("fs cat /later --data a", "does not exist").await;
+
+    quorum.succeeds("masters restore saved --data new").await;
+    assert_eq!(quorum.succeeds("fs cat /small --data new").await, "small");
+    assert_eq!(identity(&quorum, "new", "cluster_id"), identity(&quorum, "a", "cluster_id"));
+    quorum.succeeds("init --data other").await;
+    quorum.fails("masters restore saved --data other", "belongs to another cluster").await;
+    flip_bit(&quorum.path("saved"));
+    quorum.fails("masters restore saved --data newer", "saved is damaged").await;
+}
