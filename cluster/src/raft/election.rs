@@ -9,7 +9,7 @@ use super::message::{Group, Kind, Position};
 use super::{Ballot, Raft, Role};
 
 /// An election that this node wants to win.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Votes {
     /// Whether it is only to be found out whether others would vote for it: a node that was cut off does no
     /// harm when it is back.

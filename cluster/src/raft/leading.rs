@@ -26,7 +26,7 @@ pub(crate) enum ChangeError {
 }
 
 /// What a leader keeps in mind.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Leading {
     /// The first entry of its term.
     begun: Index,
@@ -39,7 +39,7 @@ pub(super) struct Leading {
 }
 
 /// A read that waits for a round.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Read {
     round: u64,
     index: Index,
@@ -49,7 +49,7 @@ struct Read {
 }
 
 /// Another node, as the leader sees it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Peer {
     /// Up to where it has the leader's log, for sure.
     matched: Index,

@@ -16,14 +16,16 @@ mod following;
 mod leading;
 mod message;
 #[cfg(test)]
-mod simulation;
+mod model;
+#[cfg(test)]
+pub(crate) mod simulation;
 mod voters;
 pub(crate) mod wire;
 
 use std::time::Duration;
 
 use rainstorm_engine::time::Instant;
-use rand::rngs::StdRng;
+use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
@@ -71,7 +73,7 @@ pub(crate) struct Saved {
 }
 
 /// What is to be done, in this order.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Work {
     /// To be sent; it may get lost, come twice or out of order.
     pub(crate) messages: Vec<(Uuid, Message)>,
@@ -97,7 +99,7 @@ impl Work {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Role {
     Following,
     Asking(Votes),
@@ -105,10 +107,10 @@ enum Role {
 }
 
 /// One node of a log.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Raft {
     config: Config,
-    random: StdRng,
+    random: Xoshiro256PlusPlus,
     own: Uuid,
     ballot: Ballot,
     log: Entries,
@@ -141,7 +143,7 @@ impl Raft {
         let last = log.last().index;
         let mut raft = Self {
             config,
-            random: StdRng::seed_from_u64(seed),
+            random: Xoshiro256PlusPlus::seed_from_u64(seed),
             own,
             ballot,
             log,

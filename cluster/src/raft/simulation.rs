@@ -50,7 +50,7 @@ struct Node {
 }
 
 #[derive(Debug)]
-struct World {
+pub(crate) struct World {
     now: Instant,
     number: u64,
     queue: BTreeMap<(Instant, u64), (usize, What)>,
@@ -64,21 +64,24 @@ struct World {
     /// Reads under way, with what was decided when they began.
     reads: BTreeMap<u64, Index>,
     read: u64,
+    /// Reads that were answered, with the index that they wait for.
+    read_indexes: BTreeMap<u64, Index>,
     commands: u64,
-    trace: Vec<String>,
+    /// All that has happened, where somebody wants to know.
+    trace: Option<Vec<String>>,
 }
 
-fn id(node: usize) -> Uuid {
+pub(super) fn id(node: usize) -> Uuid {
     Uuid::from_u128(node as u128 + 1)
 }
 
-fn place(id: Uuid) -> usize {
+pub(super) fn place(id: Uuid) -> usize {
     id.as_u128() as usize - 1
 }
 
 impl World {
     /// Makes nodes of which the first `voters` decide.
-    fn new(seed: u64, nodes: usize, voters: usize) -> Self {
+    pub(crate) fn new(seed: u64, nodes: usize, voters: usize) -> Self {
         let group = Group { voters: (0..voters).map(id).collect(), ..Group::default() };
         let saved = Saved {
             ballot: Ballot::default(),
@@ -105,8 +108,9 @@ impl World {
             leaders: BTreeMap::new(),
             reads: BTreeMap::new(),
             read: 0,
+            read_indexes: BTreeMap::new(),
             commands: 0,
-            trace: Vec::new(),
+            trace: None,
         };
         (0..nodes).for_each(|node| world.start(node));
         world
@@ -150,6 +154,7 @@ impl World {
             for (read, index) in work.reads {
                 if let Some(least) = self.reads.remove(&read) {
                     assert!(index >= least, "a read at node {node} misses what was decided");
+                    self.read_indexes.insert(read, index);
                 }
             }
             if let Some(leader) = work.fetch {
@@ -216,7 +221,7 @@ impl World {
         }
     }
 
-    fn run(&mut self, time: Duration) {
+    pub(crate) fn run(&mut self, time: Duration) {
         let until = self.now + time;
         while let Some(next) = self.queue.first_entry()
             && next.key().0 <= until
@@ -228,8 +233,10 @@ impl World {
                 self.happens(still_until, node, what);
                 continue;
             }
-            if self.nodes[node].raft.is_some() {
-                self.trace.push(format!("{at:?} {node} {what:?}"));
+            if self.nodes[node].raft.is_some()
+                && let Some(trace) = &mut self.trace
+            {
+                trace.push(format!("{at:?} {node} {what:?}"));
             }
             match what {
                 What::Timer => self.change(node, Raft::handle_timeout),
@@ -276,28 +283,44 @@ impl World {
         (0..self.nodes.len()).filter(leads).max_by_key(term)
     }
 
-    fn some_node(&mut self) -> usize {
+    pub(crate) fn some_node(&mut self) -> usize {
         self.random.random_range(0..self.nodes.len())
     }
 
+    /// Gives a node a command, which is lost unless that takes itself for the leader.
+    pub(crate) fn propose(&mut self, node: usize, command: Bytes) {
+        self.change(node, |raft, _| _ = raft.propose(vec![command]));
+    }
+
+    /// Has a node ask for a read index, and returns the number of the read.
+    pub(crate) fn begin_read(&mut self, node: usize) -> u64 {
+        self.read += 1;
+        let read = self.read;
+        self.reads.insert(read, self.decided.len() as Index);
+        self.change(node, |raft, _| raft.read(read));
+        read
+    }
+
+    /// Returns the index that a read waits for, once that is known.
+    pub(crate) fn read_index(&self, read: u64) -> Option<Index> {
+        self.read_indexes.get(&read).copied()
+    }
+
+    /// Returns the entries that a node has applied, from the first on.
+    pub(crate) fn applied(&self, node: usize) -> &[Entry] {
+        &self.nodes[node].taken
+    }
+
     /// Does one of the things that people, disks and cables do.
-    fn meddle(&mut self) {
+    pub(crate) fn meddle(&mut self) {
         let node = self.some_node();
         match self.random.random_range(0..100) {
             0..40 => {
                 self.commands += 1;
                 let command = Bytes::from(self.commands.to_be_bytes().to_vec());
-                let leader = self.leader().unwrap_or(node);
-                self.change(leader, |raft, _| {
-                    raft.propose(vec![command]);
-                });
+                self.propose(self.leader().unwrap_or(node), command);
             }
-            40..60 => {
-                self.read += 1;
-                let read = self.read;
-                self.reads.insert(read, self.decided.len() as Index);
-                self.change(node, |raft, _| raft.read(read));
-            }
+            40..60 => _ = self.begin_read(node),
             60..66 => self.nodes[node].raft = None,
             66..78 if self.nodes[node].raft.is_none() => self.start(node),
             78..82 => self.shorten(node),
@@ -335,7 +358,7 @@ impl World {
     }
 
     /// Ends all trouble; then all that belong to the log have to agree, and decide something new.
-    fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         self.trouble = 0.0;
         for node in 0..self.nodes.len() {
             self.nodes[node].side = 0;
@@ -347,9 +370,7 @@ impl World {
         self.run(PEACE);
         let leader = self.leader().expect("somebody leads");
         let before = self.decided.len();
-        self.change(leader, |raft, _| {
-            raft.propose(vec![Bytes::from_static(b"last")]);
-        });
+        self.propose(leader, Bytes::from_static(b"last"));
         self.run(Duration::from_secs(1));
         assert_eq!(self.decided.len(), before + 1, "nothing more is decided");
         let group = self.nodes[leader].raft.as_ref().expect("it leads").group().clone();
@@ -370,10 +391,10 @@ impl Disk {
     }
 }
 
-/// Runs nodes through trouble and returns what happened.
-fn run(seed: u64) -> Vec<String> {
+/// Runs nodes through trouble and adds what happened to a trace.
+fn run(seed: u64, trace: Option<Vec<String>>) -> Option<Vec<String>> {
     let (nodes, voters) = [(3, 3), (5, 5), (4, 3), (5, 1), (2, 2)][seed as usize % 5];
-    let mut world = World::new(seed, nodes, voters);
+    let mut world = World { trace, ..World::new(seed, nodes, voters) };
     let until = world.now + TROUBLE;
     while world.now < until {
         let pause = Duration::from_millis(world.random.random_range(0..200));
@@ -384,8 +405,8 @@ fn run(seed: u64) -> Vec<String> {
     world.trace
 }
 
-#[test]
-fn nodes_agree_whatever_happens() {
+/// Calls `run` with the seeds that the environment asks for, and names the one that fails.
+pub(crate) fn for_each_seed(run: fn(u64)) {
     let seeds = match std::env::var("RAINSTORM_RAFT_SEED") {
         Ok(seed) => vec![seed.parse().expect("a seed")],
         Err(_) => (0..std::env::var("RAINSTORM_RAFT_SEEDS")
@@ -409,8 +430,13 @@ fn a_follower_that_has_lost_the_end_of_its_log_gets_it_again() {
 }
 
 #[test]
+fn nodes_agree_whatever_happens() {
+    for_each_seed(|seed| _ = run(seed, None));
+}
+
+#[test]
 fn a_seed_gives_one_history() {
-    assert_eq!(run(7), run(7));
+    assert_eq!(run(7, Some(Vec::new())), run(7, Some(Vec::new())));
 }
 
 #[test]

@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail by panicking, too")]
 
 mod clusters;
+mod conformance;
+mod faults;
 mod files;
 mod keys;
 mod logs;
@@ -12,6 +14,7 @@ mod masters;
 mod members;
 mod nexmark;
 mod prompt;
+mod proxy;
 mod quorum;
 mod recovery;
 mod ring;

@@ -115,7 +115,7 @@ impl Quorum {
         assert!(ran.code == Some(1) && ran.stderr.contains(words), "{line}: {}", ran.stderr);
     }
 
-    /// Waits until just these vote, are alive and have the whole log. Returns which of them leads.
+    /// Waits until just these vote, are alive and lack at most what is on its way. Returns which of them leads.
     pub(crate) async fn settle(&self, voters: &[&str]) -> String {
         eventually(&format!("{voters:?} vote"), async || {
             let listed =
@@ -123,8 +123,10 @@ impl Quorum {
             let rows = listed.lines().skip(1).map(|row| row.split(',').collect::<Vec<_>>());
             let mut rows: Vec<_> = rows.filter(|row| row[1] != "learner").collect();
             rows.sort();
-            let found = rows.iter().map(|row| (row[0], row[2], row[5]));
-            let is_settled = found.eq(voters.iter().map(|name| (*name, "alive", "0")));
+            let found = rows.iter().map(|row| {
+                (row[0], row[2], row[4] != "0" && row[5].parse().is_ok_and(|lag: u64| lag < 4))
+            });
+            let is_settled = found.eq(voters.iter().map(|name| (*name, "alive", true)));
             rows.iter().find(|row| is_settled && row[1] == "leader").map(|row| row[0].to_owned())
         })
         .await

@@ -2,6 +2,8 @@
 
 pub(crate) mod command;
 pub(crate) mod history;
+#[cfg(test)]
+mod linearizability;
 pub(crate) mod map;
 pub(crate) mod recent;
 pub(crate) mod record;

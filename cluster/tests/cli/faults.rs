@@ -1,0 +1,187 @@
+//! Puts, appends and renames while masters are killed, stopped and cut off. Afterwards every acknowledged write is
+//! there and right, nothing else is, and a watch has told of each append once.
+//!
+//! `RAINSTORM_MASTERS_KILLS` says how many are killed, `RAINSTORM_MASTERS_OUTAGE` for how many seconds one stays
+//! stopped or cut off after the others have gone on.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use futures::future::join_all;
+use object_store::path::Path;
+use object_store::{ObjectStore as _, ObjectStoreExt as _, PutMode};
+use rainstorm_cluster::fs::RemoteStore;
+use rainstorm_engine::time::{Clock as _, SystemClock};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::proxy::Proxy;
+use crate::quorum::{Quorum, eventually};
+use crate::signal;
+
+const MASTERS: [&str; 3] = ["a", "b", "c"];
+const WRITERS: usize = 3;
+/// The file that all append to.
+const JOURNAL: &str = "journal";
+const LINE_BYTES: usize = 1000;
+
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().unwrap())
+}
+
+fn line(writer: usize, round: usize) -> String {
+    format!("{writer} {round:width$}\n", width = LINE_BYTES - 3)
+}
+
+/// Returns the file that a round leaves. Some are in chunks.
+fn file(writer: usize, round: usize) -> (Path, String) {
+    let lines = if round.is_multiple_of(8) { 40 } else { 1 };
+    (format!("files/{writer}-{round}").into(), line(writer, round).repeat(lines))
+}
+
+/// Writers, each of whose calls fails or shows if it is done twice.
+struct Load {
+    store: RemoteStore,
+    /// How many each has finished.
+    rounds: [Cell<usize>; WRITERS],
+    /// How many appends the watch has told of.
+    watched: Cell<usize>,
+    is_over: Cell<bool>,
+}
+
+impl Load {
+    /// Writes for as long as there are faults, and checks what is there afterwards.
+    async fn during(store: RemoteStore, faults: impl AsyncFnOnce(&Self)) {
+        let load = Self {
+            store,
+            rounds: Default::default(),
+            watched: Cell::new(0),
+            is_over: Cell::new(false),
+        };
+        let (_, index) = load.store.list_at_index(&JOURNAL.into()).await.unwrap();
+        let faults = async {
+            load.goes_on().await;
+            faults(&load).await;
+            load.goes_on().await;
+            load.is_over.set(true);
+        };
+        let all = async {
+            tokio::join!(faults, join_all((0..WRITERS).map(|writer| load.write(writer))));
+            load.check().await;
+        };
+        tokio::select! {
+            () = Box::pin(all) => {}
+            () = load.watch(index) => panic!("the watch has ended"),
+        }
+    }
+
+    async fn write(&self, writer: usize) {
+        let new = Path::from(format!("files/{writer}-new"));
+        for round in (0..).take_while(|_| !self.is_over.get()) {
+            let (path, content) = file(writer, round);
+            self.store.put_opts(&new, content.into(), PutMode::Create.into()).await.unwrap();
+            self.store.rename_if_not_exists(&new, &path).await.unwrap();
+            self.store.append(&JOURNAL.into(), line(writer, round).into()).await.unwrap();
+            self.rounds[writer].set(round + 1);
+        }
+    }
+
+    async fn watch(&self, after: u64) {
+        let mut changes = self.store.watch(&JOURNAL.into(), after);
+        while let Some(change) = changes.try_next().await.unwrap() {
+            let start = (self.watched.replace(self.watched.get() + 1) * LINE_BYTES) as u64;
+            assert_eq!(change.written, Some(start..start + LINE_BYTES as u64));
+        }
+    }
+
+    /// Waits until each writer has done a whole round more.
+    async fn goes_on(&self) {
+        for (rounds, before) in self.rounds.iter().zip(self.rounds.clone()) {
+            eventually("writes go on", async || rounds.get().checked_sub(before.get() + 2)).await;
+        }
+    }
+
+    async fn read(&self, path: &Path) -> String {
+        String::from_utf8(self.store.get(path).await.unwrap().bytes().await.unwrap().into())
+            .unwrap()
+    }
+
+    async fn check(&self) {
+        let (journal, mut files) = (self.read(&JOURNAL.into()).await, BTreeMap::new());
+        for (writer, rounds) in self.rounds.iter().map(Cell::get).enumerate() {
+            let own =
+                journal.split_inclusive('\n').filter(|line| line.starts_with(&writer.to_string()));
+            assert!(own.eq((0..rounds).map(|round| line(writer, round))), "appends of {writer}");
+            files.extend((0..rounds).map(|round| file(writer, round)));
+        }
+        assert_eq!(journal.len(), files.len() * LINE_BYTES);
+        let listed = self.store.list(Some(&"files".into())).map_ok(|file| file.location);
+        assert!(listed.try_collect::<Vec<_>>().await.unwrap().iter().eq(files.keys()));
+        for (path, content) in &files {
+            assert!(self.read(path).await == *content, "{path}");
+        }
+        eventually("the watch tells of all", async || {
+            (self.watched.get() == files.len()).then_some(())
+        })
+        .await;
+    }
+
+    /// Waits until the others have gone on without a master, and as much longer as was asked for.
+    async fn outage(&self) {
+        self.goes_on().await;
+        SystemClock.sleep(Duration::from_secs(setting("RAINSTORM_MASTERS_OUTAGE", 0))).await;
+    }
+}
+
+#[tokio::test]
+async fn masters_that_are_killed_at_any_moment_lose_and_repeat_nothing() {
+    let (mut quorum, mut random) = (Quorum::of_three().await, StdRng::seed_from_u64(14));
+    Load::during(quorum.store(), async |load| {
+        for kill in 0..setting("RAINSTORM_MASTERS_KILLS", 3) {
+            let leader = quorum.settle(&MASTERS).await;
+            let victim = if kill % 2 == 0 { &leader } else { MASTERS[random.random_range(0..3)] };
+            quorum.kill(victim).await;
+            load.goes_on().await;
+            quorum.start(victim).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_leader_that_is_stopped_and_woken_changes_nothing() {
+    let quorum = Quorum::of_three().await;
+    Load::during(quorum.store(), async |load| {
+        let leader = &quorum.running[&quorum.settle(&MASTERS).await];
+        signal(leader, "-STOP").await;
+        load.outage().await;
+        signal(leader, "-CONT").await;
+        quorum.settle(&MASTERS).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_leader_that_is_heard_but_cannot_be_reached_is_replaced() {
+    let (mut quorum, proxy) = (Quorum::new(), Proxy::start().await);
+    quorum
+        .start_with(
+            "a",
+            &["--listen", &proxy.back.to_string(), "--advertise", &proxy.front.to_string()],
+        )
+        .await;
+    quorum.start("b").await;
+    quorum.start("c").await;
+    while quorum.settle(&MASTERS).await != "a" {
+        quorum.run("masters hand-over --data a").await;
+    }
+    Load::during(quorum.store(), async |load| {
+        proxy.is_cut.send_replace(true);
+        load.outage().await;
+        proxy.is_cut.send_replace(false);
+        quorum.settle(&MASTERS).await;
+    })
+    .await;
+}

@@ -1,0 +1,77 @@
+//! The way to a node, which can be cut.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// Forwards connections and packets. While it is cut packets are lost, and connections stand still without a word.
+pub(crate) struct Proxy {
+    /// What the node is to advertise,
+    pub(crate) front: SocketAddr,
+    /// and where it is to listen.
+    pub(crate) back: SocketAddr,
+    pub(crate) is_cut: watch::Sender<bool>,
+    _forwarding: JoinSet<()>,
+}
+
+impl Proxy {
+    pub(crate) async fn start() -> Self {
+        let (listener, socket) = bind().await;
+        let (front, back) = (socket.local_addr().unwrap(), bind().await.0.local_addr().unwrap());
+        let (is_cut, mut forwarding) = (watch::Sender::new(false), JoinSet::new());
+        forwarding.spawn(forward_connections(listener, back, is_cut.subscribe()));
+        forwarding.spawn(forward_packets(Arc::new(socket), back, is_cut.subscribe()));
+        Self { front, back, is_cut, _forwarding: forwarding }
+    }
+}
+
+/// Takes a port that is free for both protocols.
+async fn bind() -> (TcpListener, UdpSocket) {
+    loop {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        if let Ok(socket) = UdpSocket::bind(listener.local_addr().unwrap()).await {
+            return (listener, socket);
+        }
+    }
+}
+
+async fn forward_connections(front: TcpListener, back: SocketAddr, is_cut: watch::Receiver<bool>) {
+    let mut connections = JoinSet::new();
+    while let Ok((mut near, _)) = front.accept().await {
+        let Ok(mut far) = TcpStream::connect(back).await else { continue };
+        let mut is_cut = is_cut.clone();
+        connections.spawn(async move {
+            let _ = (near.set_nodelay(true), far.set_nodelay(true));
+            let mut copy = std::pin::pin!(copy_bidirectional(&mut near, &mut far));
+            while is_cut.wait_for(|is_cut| !is_cut).await.is_ok() {
+                tokio::select! {
+                    _ = &mut copy => return,
+                    _ = is_cut.changed() => {}
+                }
+            }
+        });
+    }
+}
+
+async fn forward_packets(front: Arc<UdpSocket>, back: SocketAddr, is_cut: watch::Receiver<bool>) {
+    let (mut sockets, mut answers, mut packet) = (BTreeMap::new(), JoinSet::new(), [0; 2048]);
+    while let Ok((length, sender)) = front.recv_from(&mut packet).await {
+        if let std::collections::btree_map::Entry::Vacant(entry) = sockets.entry(sender) {
+            let (far, front) = (Arc::new(bind().await.1), Arc::clone(&front));
+            entry.insert(Arc::clone(&far));
+            answers.spawn(async move {
+                while let Ok(length) = far.recv(&mut packet).await {
+                    let _ = front.send_to(&packet[..length], sender).await;
+                }
+            });
+        }
+        if !*is_cut.borrow() {
+            let _ = sockets[&sender].send_to(&packet[..length], back).await;
+        }
+    }
+}
