@@ -51,6 +51,7 @@ const ALL: &[&str] = &[
     "drain",
     "maintenance",
     "fs",
+    "init",
     "master",
     "worker",
     "local",

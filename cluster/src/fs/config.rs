@@ -6,8 +6,9 @@ use std::sync::Arc;
 use rainstorm_engine::time::ClockRef;
 use uuid::Uuid;
 
-use super::disk::{DiskSpace, RealDiskSpace};
+use super::disk::{DiskRef, RealDisk};
 use crate::dial::Caller;
+use crate::identity::DataDirectory;
 use crate::membership::MembershipRef;
 
 /// How a node keeps its files.
@@ -24,12 +25,15 @@ pub struct Config {
     /// The log's size after which a snapshot replaces it, in bytes; default 64 MiB. More means
     /// fewer snapshots and a longer start.
     pub snapshot_after_bytes: u64,
+    /// Memory for content that is kept in records, in bytes; default 1 GiB. Beyond it small files go to chunks
+    /// too, which takes more syncs to write them and a disk to read them.
+    pub inline_bytes_max: u64,
     /// Where other masters are, if there may be any.
     pub masters: Option<Masters>,
     /// Gives files their time.
     pub clock: ClockRef,
-    /// Tells how full the disk is.
-    pub disk: Arc<dyn DiskSpace>,
+    /// What the directory lies on.
+    pub(crate) disk: DiskRef,
 }
 
 /// The masters of a cluster, which keep its files together.
@@ -39,9 +43,6 @@ pub struct Masters {
     pub members: MembershipRef,
     /// Who asks them.
     pub caller: Caller,
-    /// Whether a directory that knows nothing begins a cluster's files; else it waits for the others to say
-    /// what there is.
-    pub founds: bool,
 }
 
 impl Config {
@@ -53,10 +54,16 @@ impl Config {
             node,
             cache_bytes: 64 << 20,
             snapshot_after_bytes: 64 << 20,
+            inline_bytes_max: 1 << 30,
             masters: None,
             clock,
-            disk: Arc::new(RealDiskSpace),
+            disk: Arc::new(RealDisk::default()),
         }
+    }
+
+    /// Makes the default configuration for the files of a data directory. They are changed only while that is held.
+    pub(crate) fn of(data: &DataDirectory, clock: ClockRef) -> Self {
+        Self { disk: data.disk(), ..Self::new(data.files_path(), data.identity().node_id, clock) }
     }
 }
 

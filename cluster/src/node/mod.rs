@@ -4,6 +4,7 @@
 //! nodes with other roles. One that joins nobody leads, and keeps the cluster's files.
 
 mod context;
+mod files;
 mod leading;
 mod logging;
 mod server;
@@ -14,7 +15,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use rainstorm_engine::Error;
 use rainstorm_engine::time::{ClockRef, SystemClock};
 use tokio::task::JoinHandle;
@@ -24,13 +24,15 @@ use tonic::Code;
 use uuid::Uuid;
 
 pub(crate) use self::context::Context;
+pub(crate) use self::files::found_cluster;
+use self::files::{open_files, read_log, retire, store};
 use self::leading::Leading;
 pub use self::logging::LogConfig;
 use self::logging::Logging;
 use self::server::{Listeners, serve};
 use self::working::Working;
 use crate::dial::{Caller, Route};
-use crate::fs::{self, Chunks, RemoteStore, RoutedStore, Sdfs, SdfsStore};
+use crate::fs::{self, Chunks, Sdfs};
 use crate::identity::{Contacts, DataDirectory, Identity, IdentityError};
 use crate::key::ClusterKey;
 pub use crate::logs::{LineFormat, LogFiles};
@@ -110,6 +112,11 @@ pub enum StartError {
     /// The files cannot be opened.
     #[error(transparent)]
     Files(#[from] fs::FsError),
+    /// A master's log is damaged or gone, and no other master is known that could have it.
+    #[error(
+        "this master has lost its log: name another master with --join, or see `rainstorm masters restore`"
+    )]
+    LogLost(#[source] fs::FsError),
     /// The cluster does not take the node in: it is of another cluster or version, or another node
     /// has its name. Something has to be changed.
     #[error("the node at {peer} refuses this one: {reason}")]
@@ -135,6 +142,7 @@ pub struct Node {
     serving: JoinHandle<()>,
     /// Keeps in touch with the other masters, if it is one.
     meeting: Option<AbortOnDropHandle<()>>,
+    files: Option<Sdfs>,
     chunks: Chunks,
     /// Keeps the chunks on its disk in order, if it is none.
     _tidying: Option<AbortOnDropHandle<()>>,
@@ -151,10 +159,7 @@ impl Node {
     pub async fn start(config: Config) -> Result<Self, StartError> {
         let mut data = DataDirectory::open(&config.data)?;
         let clock = Arc::clone(&config.clock);
-        let founds = config.master && config.join.is_empty();
-        if founds {
-            data.found_cluster()?;
-        }
+        let stored = config.master.then(|| read_log(&mut data, &config)).transpose()?;
         // A master goes on with the cluster of its directory, whoever else is there yet.
         let belongs = config.master && data.identity().cluster_id.is_some();
         let (listeners, socket) = Listeners::bind(&config).await?;
@@ -173,10 +178,10 @@ impl Node {
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = Route::to_leader(Arc::clone(&members), caller.clone(), &first);
         let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
-        let masters = fs::Masters { members: members.clone(), caller: caller.clone(), founds };
-        let files = fs::Config::new(data.files_path(), identity.node_id, clock.clone());
+        let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
+        let files = fs::Config::of(&data, clock.clone());
         let files = fs::Config { masters: Some(masters), ..files };
-        let (files, chunks, tidying) = open_files(config.master, files, &leader).await?;
+        let (files, chunks, tidying) = open_files(stored, files, &leader).await?;
         let context = Context {
             name,
             identity: data.identity(),
@@ -196,7 +201,7 @@ impl Node {
             node: context.clone(),
             gossip: Arc::clone(&gossip),
             chunks: chunks.clone(),
-            files,
+            files: files.clone(),
             current: leading.as_ref().map(Leading::current),
             worker: worker.as_ref().map(Working::worker),
         };
@@ -211,6 +216,7 @@ impl Node {
             stop,
             serving,
             meeting: None,
+            files,
             chunks,
             _tidying: tidying,
             log,
@@ -244,10 +250,15 @@ impl Node {
 
     /// Keeps in touch with the other masters from now on, if it is one. They may be at some addresses.
     fn meeting_masters(mut self, addresses: Vec<String>) -> Self {
-        if self.leading.is_some() {
+        if let Some(files) = self.files.clone() {
             let (contacts, context) = (self.data.contacts(), self.context.clone());
+            let config = fs::Config::of(&self.data, Arc::clone(&context.clock));
+            let retire = retire(fs::StoredLog::former_nodes(&config), files, context.clone());
             let meet = meet(Arc::clone(&self.gossip), contacts, context, addresses);
-            self.meeting = Some(AbortOnDropHandle::new(tokio::spawn(meet)));
+            let both = async {
+                tokio::join!(meet, retire);
+            };
+            self.meeting = Some(AbortOnDropHandle::new(tokio::spawn(both)));
         }
         self
     }
@@ -312,35 +323,10 @@ impl Node {
         // Streams of others that do not end by themselves are cut.
         self.serving.abort();
         let _ = self.serving.await;
-        drop(self.data);
-    }
-}
-
-/// Opens what a node has of the cluster's files: all records where it is a master, and chunks in any case. The
-/// handle keeps these in order.
-async fn open_files(
-    is_master: bool,
-    config: fs::Config,
-    leader: &Route,
-) -> Result<(Option<Sdfs>, Chunks, Option<AbortOnDropHandle<()>>), fs::FsError> {
-    if is_master {
-        let files = Sdfs::open(config).await?;
-        let chunks = files.chunks().clone();
-        return Ok((Some(files), chunks, None));
-    }
-    let (chunks, tidying) = Chunks::start(config, leader.clone()).await?;
-    Ok((None, chunks, Some(tidying)))
-}
-
-/// Returns the cluster's files, as a node with these of its own uses them.
-fn store(own: Option<&Sdfs>, leader: &Route, chunks: &Chunks) -> Arc<dyn ObjectStore> {
-    let remote = RemoteStore::new(leader.clone()).fetching(chunks.clone());
-    match own {
-        Some(files) => {
-            let own = SdfsStore::new(files.clone());
-            Arc::new(RoutedStore::new(own, remote, files.lead()))
+        if let Some(files) = self.files {
+            files.replica().stop().await;
         }
-        None => Arc::new(remote),
+        drop(self.data);
     }
 }
 
@@ -368,7 +354,8 @@ async fn meet(gossip: Arc<Gossip>, contacts: Contacts, context: Context, named: 
         let masters = members.filter(|member| member.roles.contains(&Role::Master));
         let mut others: Vec<String> = masters.map(|member| member.address.to_string()).collect();
         others.retain(|address| *address != context.address);
-        if others != known {
+        // The last one to stop still knows where the others were.
+        if others != known && !others.is_empty() {
             contacts.write(&others);
             known = others;
         }

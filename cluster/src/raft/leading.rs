@@ -26,7 +26,7 @@ pub(crate) enum ChangeError {
 }
 
 /// What a leader keeps in mind.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Leading {
     /// The first entry of its term.
     begun: Index,
@@ -39,7 +39,7 @@ pub(super) struct Leading {
 }
 
 /// A read that waits for a round.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Read {
     round: u64,
     index: Index,
@@ -49,7 +49,7 @@ struct Read {
 }
 
 /// Another node, as the leader sees it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Peer {
     /// Up to where it has the leader's log, for sure.
     matched: Index,
@@ -204,7 +204,9 @@ impl Raft {
                 peer.sent.retain(|last| *last > matched);
             }
             Err(behind) => {
-                peer.next = behind.min(last).max(peer.matched) + 1;
+                // Mostly an old answer, if this is less. But a disk may have lost the end of its log.
+                peer.matched = peer.matched.min(behind);
+                peer.next = behind.min(last) + 1;
                 peer.is_probed = true;
                 peer.sent.clear();
             }

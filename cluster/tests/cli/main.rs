@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail by panicking, too")]
 
 mod clusters;
+mod conformance;
+mod faults;
 mod files;
 mod keys;
 mod logs;
@@ -13,6 +15,9 @@ mod members;
 mod monitor;
 mod nexmark;
 mod prompt;
+mod proxy;
+mod quorum;
+mod recovery;
 mod ring;
 mod scripts;
 mod statements;

@@ -1,5 +1,6 @@
 //! What each command does.
 
+mod bootstrap;
 pub(crate) mod files;
 mod fsck;
 mod jobs;
@@ -14,6 +15,7 @@ mod serve;
 mod sql;
 mod watch;
 
+pub(super) use bootstrap::init;
 pub(super) use files::files;
 pub(super) use jobs::{cancel, jobs, savepoint};
 pub(super) use local::local;

@@ -3,8 +3,10 @@
 pub(crate) mod cache;
 pub(crate) mod chunk;
 pub(crate) mod holders;
+pub(crate) mod index;
 pub(crate) mod references;
 pub(crate) mod router;
 pub(crate) mod service;
+mod single_flight;
 pub(crate) mod tidy;
 pub(crate) mod wire;

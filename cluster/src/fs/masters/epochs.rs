@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Operation, Request};
 use crate::fs::sdfs::Sdfs;
-use crate::ring::epoch::{Disk, Epoch};
+use crate::ring::epoch::{Disk, Epoch, Node, State};
 use crate::ring::watch::Watch;
 
 /// How many nodes have each chunk, where there are as many.
@@ -33,6 +33,20 @@ impl Sdfs {
         }
     }
 
+    /// Begins the first epoch of a cluster, in which this node has all chunks.
+    ///
+    /// # Errors
+    /// `Invalid` where there has been one.
+    pub(crate) async fn begin_first_epoch(&self) -> Result<()> {
+        let node = Node { state: State::Active, disk: Disk { zone: "".into(), weight: 1 } };
+        self.begin_epoch(Epoch {
+            number: 1,
+            replicas: REPLICAS,
+            nodes: [(self.node(), node)].into(),
+        })
+        .await
+    }
+
     /// Has a node own nothing any more, so that it gives its chunks to others.
     ///
     /// # Errors
@@ -48,7 +62,7 @@ impl Sdfs {
     async fn begin_epoch(&self, epoch: Epoch) -> Result<()> {
         let (number, nodes) = (epoch.number, epoch.nodes.len());
         let operation = Operation::Epoch(epoch);
-        self.submit(Request { id: crate::identity::unique_id(), operation }, Vec::new()).await?;
+        self.submit(Request::new(operation), Vec::new()).await?;
         tracing::info!(epoch = number, nodes, "other nodes have chunks from now on");
         // Chunks may have to move.
         self.chunks().ring_bell();

@@ -18,9 +18,6 @@ use crate::fs::sdfs::Sdfs;
 use crate::fs::server::fs_status;
 use crate::raft::wire;
 
-/// Records in one message of a snapshot; content makes it at most 8 MiB.
-const FRAME_RECORDS: usize = 256;
-
 /// Serves the log of a master to the others, and what it knows of chunks to all nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct MastersServer(pub(crate) Sdfs);
@@ -46,15 +43,9 @@ impl Masters for MastersServer {
         &self,
         _: Request<proto::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
+        self.0.catch_up().await.map_err(fs_status)?;
         let known = self.0.replica().know().await.map_err(fs_status)?;
-        let end = files::Frame { total: Some(known.state.records.len() as u64), ..known.end() };
-        let records = known.state.records.into_iter().map(|(path, record)| files::Mutation {
-            path: path.to_string(),
-            record: Some(record.as_ref().into()),
-        });
-        let frames = stream::iter(records).chunks(FRAME_RECORDS);
-        let frames = frames.map(|mutations| files::Frame { mutations, ..files::Frame::default() });
-        Ok(Response::new(frames.chain(stream::iter([end])).map(Ok).boxed()))
+        Ok(Response::new(stream::iter(known.into_frames()).map(Ok).boxed()))
     }
 
     async fn epoch(
@@ -102,7 +93,7 @@ impl Masters for MastersServer {
         request: Request<proto::LocateRequest>,
     ) -> Result<Response<proto::LocateReply>, Status> {
         self.0.catch_up().await.map_err(fs_status)?;
-        let located = self.0.chunks_of(&request.into_inner().path).map_err(fs_status)?;
+        let located = self.0.chunks_of(&request.into_inner().path).await.map_err(fs_status)?;
         Ok(Response::new(proto::LocateReply { chunks: located.iter().map(held_chunk).collect() }))
     }
 
@@ -131,6 +122,15 @@ impl Masters for MastersServer {
             last: progress.last,
             masters: voters.chain(learners).collect(),
         }))
+    }
+
+    async fn add(
+        &self,
+        request: Request<proto::AddRequest>,
+    ) -> Result<Response<proto::AddReply>, Status> {
+        let node = node(&request.into_inner().node)?;
+        self.0.replica().add(node, self.0.chunks().reachable()).await.map_err(fs_status)?;
+        Ok(Response::new(proto::AddReply {}))
     }
 
     async fn remove(

@@ -1,7 +1,10 @@
 //! The thread of a node of the log: it takes requests and what other nodes say, writes it down, and has done
 //! what is decided.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod snapshots;
+mod voters;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,27 +14,25 @@ use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 use super::file::AppendError;
-use super::journal::{Journal, Known};
+use super::journal::Journal;
+use super::known::Known;
 use super::proposed::{Proposals, Proposed, answer, size_of_request};
 use super::replica::{Asked, Config, Lead, Peers, Progress, Reply};
+use super::stored::{StoredLog, supersedes};
 use crate::fs::chunks::references::{Pins, References};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Command, Request};
 use crate::fs::records::table::Table;
-use crate::raft::{self, Content, Entry, Group, Index, Message, Raft, Saved, Work};
+use crate::raft::{self, Content, Entry, Group, Index, Message, Raft, Work};
 
 /// The most requests that share a write.
 const REQUESTS_TOGETHER: usize = 256;
 /// Content of records that one entry has, unless a single request has more.
 const COMMAND_BYTES: usize = 1 << 20;
-/// Entries in memory for nodes that lag behind, in bytes. Who lags further gets a snapshot.
-const KEPT_BYTES: usize = 32 << 20;
 /// How long a node that does not lead any more waits for what it was asked before.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a leader's word may take before it is asked again.
 const READ_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many entries a node may lack that is to vote.
-const CAUGHT_UP: Index = 1000;
 
 /// Reads that wait for a leader's word.
 struct Reading {
@@ -78,16 +79,18 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Reads what the disk knows. A node that decides alone knows by this all that it ever did.
+    /// Goes on with what the disk knows. A node that decides alone knows by this all that it ever did.
     pub(super) fn open(
-        config: Config<'_>,
+        config: Config,
         references: Arc<References>,
         runtime: Handle,
         answers: mpsc::WeakSender<Asked>,
     ) -> Result<Self> {
-        let Config { directory, snapshot_after_bytes, node, founders, clock, peers, lead } = config;
-        let (journal, known) = Journal::open(directory, snapshot_after_bytes, founders)?;
-        let Known { state, saved } = known;
+        let Config { stored, node, clock, peers, lead } = config;
+        if stored.is_newly_forced() {
+            tracing::warn!("the masters were recovered or restored: this one decides alone");
+        }
+        let StoredLog { journal, known: Known { state, saved } } = stored;
         let (seed, applied) = (crate::identity::unique_id().as_u64_pair().0, saved.base.index);
         let timers = Builder::new_current_thread().enable_time().build();
         let mut keeper = Self {
@@ -134,6 +137,8 @@ impl Keeper {
                 match asked {
                     Asked::Change { request, pins, reply } => changes.push((request, pins, reply)),
                     Asked::Read { reply } => reads.push(reply),
+                    // Before the queue closes, by which others know that the directory is quiet.
+                    Asked::Stop => return drop(self),
                     other => self.take(other),
                 }
             }
@@ -163,14 +168,9 @@ impl Keeper {
 
     /// Takes what other nodes say, and what people ask of the log itself.
     fn take(&mut self, asked: Asked) {
-        let now = self.clock.instant();
         match asked {
-            Asked::Change { .. } | Asked::Read { .. } => {}
-            Asked::Message(from, message) => {
-                if self.failed.is_none() {
-                    self.raft.handle_message(now, from, message);
-                }
-            }
+            Asked::Change { .. } | Asked::Read { .. } | Asked::Stop => {}
+            Asked::Message(from, message) => self.hear(from, message),
             Asked::Fetched(known) => {
                 self.is_fetching = false;
                 match known {
@@ -190,39 +190,22 @@ impl Keeper {
                 // Who asked may have gone.
                 let _ = reply.send(Progress { term, last, reached });
             }
-            Asked::Tend(present) => self.tend(now, &present),
-            Asked::Remove { node, reply } => {
-                let group = self.raft.group().without(node);
-                if group == *self.raft.group() {
-                    let text = format!("{node} is none of the masters");
-                    return answer(vec![reply], &Err(FsError::Invalid(text)));
-                }
-                let changed = self.raft.change_group(now, group).map_err(|error| match error {
-                    raft::ChangeError::NotLeading => FsError::NotLeading,
-                    other => FsError::Invalid(other.to_string()),
-                });
-                answer(vec![reply], &changed);
-            }
+            Asked::Tend(present) => self.tend(&present),
+            Asked::Add { node, present, reply } => answer(vec![reply], &self.add(node, present)),
+            Asked::Remove { node, reply } => answer(vec![reply], &self.remove(node)),
             Asked::HandOver => self.raft.hand_over(),
         }
     }
 
-    /// Lets those decide that are there and have the log.
-    fn tend(&mut self, now: Instant, present: &BTreeSet<Uuid>) {
-        if !self.raft.leads() {
+    fn hear(&mut self, from: Uuid, message: Message) {
+        if self.failed.is_some() {
             return;
         }
-        let (last, reached) = (self.raft.last().index, self.raft.reached());
-        let has_caught_up =
-            |node| reached.iter().any(|(it, index)| *it == node && index + CAUGHT_UP > last);
-        let next = self.raft.group().next(self.own, present, has_caught_up);
-        if let Some(group) = next {
-            let (voters, learners) = (group.voters.len(), group.learners.len());
-            // Where another change is under way this one comes later.
-            if self.raft.change_group(now, group).is_ok() {
-                tracing::info!(voters, learners, "other masters decide from now on");
-            }
+        if supersedes(message.term, self.raft.ballot().term) {
+            let error = self.journal.mark_superseded();
+            return self.give_up(&error);
         }
+        self.raft.handle_message(self.clock.instant(), from, message);
     }
 
     /// Makes entries of requests.
@@ -335,7 +318,7 @@ impl Keeper {
                     Err(error) => return self.give_up(&error),
                 },
             };
-            let outcomes = self.table.apply(command);
+            let outcomes = self.table.apply(at.index, command);
             for (reply, outcome) in replies.into_iter().zip(outcomes) {
                 // A caller that went away does not need its answer.
                 let _ = reply.send(outcome);
@@ -373,62 +356,6 @@ impl Keeper {
         }
     }
 
-    /// Returns all that this node knows, for a snapshot.
-    fn know(&self) -> Option<Known> {
-        let base = self.raft.position(self.applied)?;
-        let saved = Saved {
-            ballot: self.raft.ballot(),
-            base,
-            group: self.raft.group_at(base.index).clone(),
-            entries: self.raft.behind(base.index),
-        };
-        Some(Known { state: self.table.copy(), saved })
-    }
-
-    /// Asks the leader for what its log no longer has.
-    fn fetch(&mut self, leader: Uuid) {
-        if std::mem::replace(&mut self.is_fetching, true) {
-            return;
-        }
-        let (fetched, answers) = (self.peers.fetch(leader), self.answers.clone());
-        self.runtime.spawn(async move {
-            let known = fetched.await.map(Box::new);
-            if let Some(answers) = answers.upgrade() {
-                // The thread has ended, then.
-                let _ = answers.send(Asked::Fetched(known)).await;
-            }
-        });
-    }
-
-    /// Takes what another node knows in the place of all up to there.
-    fn restore(&mut self, known: Known) {
-        let Known { state, saved } = known;
-        if saved.base.index <= self.applied || self.failed.is_some() {
-            return;
-        }
-        self.raft.restore(saved.base, saved.group);
-        self.applied = saved.base.index;
-        self.table.replace(state);
-        let written = self.know().map(|known| self.journal.replace(&known));
-        if let Some(Err(error)) = written {
-            self.give_up(&error);
-        }
-    }
-
-    /// Keeps less of the log, in memory and on the disk.
-    fn shorten(&mut self) {
-        self.journal.tidy();
-        let kept_bytes = if self.raft.is_alone() { 0 } else { KEPT_BYTES };
-        self.raft.forget_all_but(kept_bytes);
-        if self.failed.is_none()
-            && self.journal.is_long()
-            && let Some(known) = self.know()
-            && let Err(error) = self.journal.shorten(known)
-        {
-            self.give_up(&error.into_error());
-        }
-    }
-
     /// Tells who leads where that has changed.
     fn tell_lead(&self) {
         let (leads, term) = (self.raft.leads(), self.raft.ballot().term);
@@ -451,6 +378,9 @@ impl Keeper {
         tracing::error!(error = %error, "file store takes no more writes");
         let error = FsError::Failed { reason: error.to_string() };
         self.proposed.refuse_from(0, &error);
+        let asked = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
+        let known = self.known.drain(..).flat_map(|(_, replies)| replies);
+        answer(asked.chain(known).collect(), &Err(error.clone()));
         self.failed = Some(error);
     }
 }
