@@ -210,7 +210,7 @@ pub(crate) struct StartOptions {
     /// Start from the beginning although the job of this name did not finish
     #[arg(long, conflicts_with = "restore")]
     pub(crate) fresh: bool,
-    /// Start from a savepoint, also that of another job
+    /// Start from a savepoint. What this job has written since is taken back; what another one has, stays
     #[arg(long, value_name = "PATH", conflicts_with_all = ["restore", "fresh"])]
     pub(crate) from: Option<String>,
 }

@@ -13,7 +13,7 @@ use super::events::Stop;
 use super::job_names;
 use super::run_record::RunRecord;
 use super::script::{ScriptRun, is_durable};
-use crate::job::{CheckpointRef, CheckpointStore, Failure, RestorePoint};
+use crate::job::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 
 /// How long the last run of a name may take to tidy up after its jobs.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(1);
@@ -62,6 +62,11 @@ impl ScriptRun {
                 format!("a savepoint is of one job, and the script has {jobs} INSERTs apart");
             return Err(invalid(text));
         }
+        if let (Some(path), [number]) = (&self.from, &*numbers)
+            && let Some(epoch) = self.own_savepoint(path, *number, plans[number - 1]).await?
+        {
+            (self.from, self.restore) = (None, Some(RestorePoint::Epoch(epoch)));
+        }
         if !self.named || numbers.is_empty() {
             return match self.restore {
                 // Statements of a session need not all be INSERTs.
@@ -97,6 +102,23 @@ impl ScriptRun {
         self.first_to_end = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);
         self.durable_steps = numbers;
         Ok(())
+    }
+
+    /// Refuses a savepoint that does not fit. Returns its epoch where the job is restored to it as to any
+    /// checkpoint of its own, which takes back what it has written since.
+    async fn own_savepoint(
+        &self,
+        path: &str,
+        number: usize,
+        plan: &JobPlan,
+    ) -> Result<Option<u64>, Error> {
+        let saved =
+            restore::savepoint(&*self.shared.node.files, path, &plan.graph).await?.checkpoint;
+        let store = self.checkpoints(number);
+        let is_own = store.path_of(&saved) == Path::from(path);
+        let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
+        let fits = restore::check(&plan.graph, &held.head, &store.manifest(&saved).await?).is_ok();
+        Ok(fits.then_some(saved.epoch))
     }
 
     /// Refuses to start from the beginning where the last run came to a checkpoint and no further.

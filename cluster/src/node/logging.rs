@@ -64,7 +64,7 @@ impl Logging {
         let directory = data.path().join(logs::DIRECTORY);
         let failed = |error| Error::io(format!("open the log in {}", directory.display()), error);
         let LogConfig { files, kept_time, kept_bytes } = config.clone();
-        let config = Config { kept_time, kept_bytes, ..Config::default() };
+        let config = Config { kept_bytes, kept_time, ..Config::default() };
         let journal = Journal::open(&directory, config, SystemClock::now_us());
         let journal = Arc::new(journal.map_err(failed)?);
         let (queue, written) = (Queue::of_process(), Arc::clone(&journal));

@@ -387,3 +387,24 @@ async fn another_job_starts_from_a_savepoint() {
     assert_eq!(gone.message(), format!("there is no savepoint {path}"));
     testbed.cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_starts_from_its_own_savepoint_takes_back_what_came_after() {
+    let testbed = Testbed::start().await;
+    let own = |rate| ExecuteRequest { job_name: "own".into(), ..script(&numbers(3000, rate)) };
+    let save = async {
+        loop {
+            let request = SavepointRequest { job_id: "own".into() };
+            match testbed.cluster.client().savepoint(request).await {
+                Ok(reply) => break reply.into_inner().path,
+                Err(status) => assert!(status.message().contains("no job"), "{status}"),
+            }
+        }
+    };
+    let (first, from) = tokio::join!(testbed.run(own(1000)), save);
+    assert!(first.finished, "{first:?}");
+    let again = testbed.run(ExecuteRequest { from, ..own(1_000_000) }).await;
+    assert!(again.finished, "{again:?}");
+    testbed.holds_each_once(3000).await;
+    testbed.cluster.stop().await;
+}
