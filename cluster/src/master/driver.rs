@@ -167,6 +167,7 @@ impl Driver {
         if workers.iter().any(|worker| !lost.contains(&worker.worker)) {
             workers.retain(|worker| !lost.contains(&worker.worker));
         }
+        self.job.lacks_workers(workers.is_empty());
         manager.handle_message(
             self.shared.node.clock.instant(),
             Message::Workers(workers),

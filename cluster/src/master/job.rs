@@ -19,6 +19,8 @@ use crate::logs::EVENTS;
 
 /// Checkpoints of a job that are told of.
 const REMEMBERED_CHECKPOINTS: usize = 10;
+/// Restarts whose causes are remembered.
+const REMEMBERED_RESTARTS: usize = 5;
 /// What is said of a checkpoint that was under way when tasks were stopped.
 const INTERRUPTED: &str = "interrupted";
 
@@ -61,10 +63,21 @@ struct Seen {
     attempt: Option<(Generation, Attempt)>,
     /// Workers that are gone or could not be reached, with tasks of the job.
     lost: BTreeSet<WorkerId>,
-    /// How often it was started again, and why the last time.
-    restarts: (usize, String),
+    /// Whether there is no worker that it could run on.
+    lacks_workers: bool,
+    /// How often it was started again.
+    restarts: usize,
+    /// Why the last times, oldest first.
+    restart_causes: VecDeque<String>,
     /// The last checkpoints, oldest first.
     checkpoints: VecDeque<client::Checkpoint>,
+}
+
+impl Seen {
+    /// Tells whether nothing happens to a job in this state until a worker comes.
+    fn waits(&self, state: JobState) -> bool {
+        self.lacks_workers && matches!(state, JobState::Scheduling | JobState::Restoring)
+    }
 }
 
 impl Job {
@@ -102,7 +115,8 @@ impl Job {
         seen.run = run;
         if let Some(told) = told {
             seen.started_ms = told.started_ms;
-            seen.restarts = (told.restarts as usize, told.last_restart);
+            seen.restarts = told.restarts as usize;
+            seen.restart_causes = told.restart_causes.into();
         }
     }
 
@@ -120,6 +134,11 @@ impl Job {
             generation: generation.0,
             attempt: attempt.0,
         }
+    }
+
+    /// Notes whether there is no worker that it could run on.
+    pub(super) fn lacks_workers(&self, lacks: bool) {
+        self.seen().lacks_workers = lacks;
     }
 
     /// Returns how many slots it uses on each worker.
@@ -157,7 +176,11 @@ impl Job {
         }
         match (state, &failure) {
             (JobState::Restarting, Some(failure)) => {
-                seen.restarts = (seen.restarts.0 + 1, failure.clone().text());
+                seen.restarts += 1;
+                if seen.restart_causes.len() == REMEMBERED_RESTARTS {
+                    seen.restart_causes.pop_front();
+                }
+                seen.restart_causes.push_back(failure.clone().text());
             }
             (JobState::Running, _) => seen.lost.clear(),
             _ if state.is_end() => seen.ended_ms = now,
@@ -187,6 +210,10 @@ impl Job {
         let refused = |why: &str| Error::Invalid(format!("job {} {why}", self.id));
         if !self.durable {
             return Err(refused("is a query and keeps no checkpoints"));
+        }
+        let state = self.state();
+        if self.seen().waits(state) {
+            return Err(refused("is waiting for a worker"));
         }
         let mut saved = self.savepoint.subscribe();
         self.send(Message::Savepoint);
@@ -263,7 +290,8 @@ impl Job {
 
     /// Returns how often it was started again, and why the last time.
     pub(super) fn restarts(&self) -> (usize, String) {
-        self.seen().restarts.clone()
+        let seen = self.seen();
+        (seen.restarts, seen.restart_causes.back().cloned().unwrap_or_default())
     }
 
     /// Returns the workers that the job had better do without.
@@ -359,6 +387,7 @@ impl Job {
         let failed = seen.checkpoints.back().filter(|last| !last.error.is_empty());
         let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
+        let waits = seen.waits(state).then(|| "waiting for a worker".to_owned());
         client::Job {
             id: self.id.as_str().to_owned(),
             name: self.script.clone(),
@@ -368,9 +397,9 @@ impl Job {
             rows_in: progress.rows_in,
             rows_out: progress.rows_out,
             epoch: progress.epoch,
-            error: failure.map(Failure::text).or(failed).unwrap_or_default(),
-            restarts: seen.restarts.0 as u32,
-            last_restart: seen.restarts.1.clone(),
+            error: waits.or(failure.map(Failure::text)).or(failed).unwrap_or_default(),
+            restarts: seen.restarts as u32,
+            restart_causes: seen.restart_causes.iter().cloned().collect(),
             checkpoints: seen.checkpoints.iter().cloned().collect(),
             parallelism,
             tasks: Vec::new(),

@@ -81,7 +81,7 @@ async fn a_wall_clock_that_is_set_by_hours_disturbs_nobody() {
         assert_eq!(members(&address).await, there, "after a step of {hours} hours");
     }
     let ended = testbed.wait_for("copy", &["finished"]).await;
-    assert_eq!((ended.rows_in, ended.restarts), (ROWS, 0), "{}", ended.last_restart);
+    assert_eq!((ended.rows_in, ended.restarts), (ROWS, 0), "{:?}", ended.restart_causes);
     assert!(ended.checkpoints.iter().all(|it| it.error.is_empty()), "{:?}", ended.checkpoints);
     testbed.holds_each_once(ROWS as i64).await;
     beside.stop().await;

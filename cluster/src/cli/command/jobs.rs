@@ -89,9 +89,8 @@ fn tell(job: &Job, format: Format) -> Result<()> {
     if job.restarts > 0 {
         let times =
             if job.restarts == 1 { "once".to_owned() } else { format!("{} times", job.restarts) };
-        text.extend(
-            format!("started again {times}, the last time for: {}\n", job.last_restart).bytes(),
-        );
+        let causes = job.restart_causes.join("\n  ");
+        text.extend(format!("started again {times}, lately for:\n  {causes}\n").bytes());
     }
     text.extend(show_batch(&checkpoints(job).map_err(failed)?, format)?);
     write_pages(&text)

@@ -139,6 +139,7 @@ async fn serve(
     drop(first_lines);
     let (workers_text, slots_text) = (count(local.workers, "worker"), count(slots, "slot"));
     complain(&format!("{workers_text} with {slots_text} each; Ctrl-C ends all\n"));
+    let mut numbers: Vec<_> = (1..=local.workers).collect();
     loop {
         let mut ends =
             workers.iter_mut().map(|worker| Box::pin(worker.child.wait())).collect::<Vec<_>>();
@@ -152,7 +153,7 @@ async fn serve(
         drop(ends);
         let _ = tokio::time::timeout(STOP_TIMEOUT, workers.remove(index).output).await;
         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-        complain(&format!("warning: a worker ended: {status}\n"));
+        complain(&format!("warning: worker-{} ended: {status}\n", numbers.remove(index)));
     }
     complain("stopping\n");
     Ok(())
