@@ -212,7 +212,8 @@ impl Cluster {
             4..=5 => {
                 let stopped = &self.workers[index].0;
                 signal(stopped, "STOP").await?;
-                pause(random.random_range(50..2500)).await;
+                // Some are given up meanwhile, and wake as zombies.
+                pause(random.random_range(50..6000)).await;
                 signal(stopped, "CONT").await?;
                 "stopped workers"
             }
