@@ -163,18 +163,13 @@ fn columns_and_positions_have_a_place() {
 #[test]
 fn what_is_not_supported_is_named_in_sqls_words() {
     insta::assert_snapshot!(all(&[
-        "SELECT k FROM l INTERSECT ALL SELECT k FROM r",
-        "SELECT k FROM l EXCEPT ALL SELECT k FROM r",
-        "SELECT id FROM l WHERE v > 1 OR EXISTS (SELECT 1 FROM r WHERE l.k = r.k)",
-        "SELECT EXISTS (SELECT 1 FROM r) FROM l",
-        "SELECT EXISTS (SELECT 1 FROM p) FROM p",
-        "SELECT (SELECT max(v) FROM r) FROM l",
+        "SELECT l.id FROM l LEFT JOIN r ON l.k = r.k OR EXISTS (SELECT 1 FROM p)",
         "SELECT id, u FROM p LEFT JOIN UNNEST(a) AS t(u) ON u > 1",
         "SELECT id, u FROM p, LATERAL (SELECT a AS u)",
         "SELECT ar[2].p FROM l",
         "SELECT * FROM generate_series(1, 3)",
-        "SELECT UNNEST(ar) FROM l",
-        "SELECT k, STRING_AGG(c, ',') FROM (SELECT k, CAST(count(*) AS STRING) AS c FROM l
+        "SELECT UNNEST(ROW(k, v)) FROM l",
+        "SELECT k, LAST_VALUE(c) FROM (SELECT k, CAST(count(*) AS STRING) AS c FROM l
          GROUP BY k) GROUP BY k",
         "SELECT l.id FROM l LEFT SEMI JOIN p FOR SYSTEM_TIME AS OF l.ts AS p ON l.k = p.k",
         "INSERT INTO o SELECT v FROM l ORDER BY v",

@@ -448,16 +448,14 @@ fn what_is_not_supported_is_named() {
         "SELECT * FROM TABLE(TUMBLE(TABLE endless PARTITION BY k, DESCRIPTOR(ts), INTERVAL '1' SECOND));",
         "SELECT * FROM bid MATCH_RECOGNIZE (PATTERN (A) DEFINE A AS A.price > 1);",
         "SELECT k FROM endless ORDER BY v;",
-        "SELECT k FROM endless WHERE v = (SELECT MAX(price) FROM bid);",
-        "SELECT k, COUNT(*) FROM endless GROUP BY ROLLUP (k, v);",
-        "SELECT n, STRING_AGG('a', ',') FROM (SELECT k, COUNT(*) AS n FROM endless GROUP BY k) AS t
+        "SELECT (SELECT MAX(price) FROM bid WHERE auction < k) FROM endless;",
+        "SELECT n, LAST_VALUE(k) FROM (SELECT k, COUNT(*) AS n FROM endless GROUP BY k) AS t
          GROUP BY n;",
         "INSERT INTO files SELECT k, 'a', CAST(NULL AS TIMESTAMP(3)) FROM
          (SELECT CAST(k AS INT) AS k, COUNT(*) AS n FROM endless GROUP BY k) AS t WHERE n > 1;",
         "INSERT OVERWRITE printed SELECT k, v FROM endless;",
         "SELECT e.k FROM endless AS e JOIN files FOR SYSTEM_TIME AS OF e.ts AS f ON e.k = f.a;",
         "SELECT e.k FROM endless AS e JOIN endless FOR SYSTEM_TIME AS OF e.p AS f ON e.k = f.k;",
-        "SELECT k FROM endless INTERSECT ALL SELECT auction FROM bid;",
     ];
     let streaming =
         |query| complaints(&format!("SET 'execution.runtime-mode' = 'streaming'; {query}"));
