@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
-use rainstorm_engine::{Error, ErrorKind};
+use rainstorm_engine::{Epoch, Error, ErrorKind};
 use rainstorm_planner::script::{JobPlan, Step};
 
 use super::events::Stop;
@@ -111,14 +111,14 @@ impl ScriptRun {
         path: &str,
         number: usize,
         plan: &JobPlan,
-    ) -> Result<Option<u64>, Error> {
+    ) -> Result<Option<Epoch>, Error> {
         let saved =
             restore::savepoint(&*self.shared.node.files, path, &plan.graph).await?.checkpoint;
         let store = self.checkpoints(number);
         let is_own = store.path_of(&saved) == Path::from(path);
         let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
         let fits = restore::check(&plan.graph, &held.head, &store.manifest(&saved).await?).is_ok();
-        Ok(fits.then_some(saved.epoch))
+        Ok(fits.then_some(Epoch(saved.epoch)))
     }
 
     /// Refuses to start from the beginning where the last run came to a checkpoint and no further.
