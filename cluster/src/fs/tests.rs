@@ -190,7 +190,7 @@ async fn a_repeated_append_is_answered_until_it_expires_and_never_done_again() {
         match fs.append("log", "once".into(), id).await {
             Ok(()) => assert!(minutes <= 10),
             Err(error) => {
-                assert!(minutes > 10 && matches!(error, FsError::Expired { .. }), "{error}")
+                assert!(minutes > 10 && matches!(error, FsError::Expired { .. }), "{error}");
             }
         }
         assert_eq!(files(&fs).await["log"], "once");

@@ -198,11 +198,23 @@ impl Model for Cluster {
         }
     }
 
-    fn next_state(&self, state: &State, (number, _, node, network): Self::Action) -> Option<State> {
+    fn next_state(
+        &self,
+        state: &State,
+        (number, input, node, network): Self::Action,
+    ) -> Option<State> {
         let mut next = State { network, ..state.clone() };
         next.nodes[number] = node;
-        let raft = &self.steps.lock().unwrap().nodes.values[node];
+        let steps = self.steps.lock().unwrap();
+        let raft = &steps.nodes.values[node];
         if raft.leads() {
+            // Symmetry: but for the names of the nodes, each run is one in which 0 is the first to lead, elected by 1.
+            if let Input::Deliver(vote) = input
+                && state.leaders.iter().all(Option::is_none)
+                && (number, place(steps.messages.values[vote].0)) != (0, 1)
+            {
+                return None;
+            }
             next.leaders[raft.ballot.term as usize].get_or_insert(raft.own);
         }
         let new = raft.log.range(next.applied.len() as Index + 1, raft.handed_out);

@@ -405,12 +405,12 @@ fn run(seed: u64, trace: Option<Vec<String>>) -> Option<Vec<String>> {
     world.trace
 }
 
-/// Calls `run` with the seeds that the environment asks for, and names the one that fails.
-pub(crate) fn for_each_seed(run: fn(u64)) {
+/// Calls `run` with the seeds that the environment asks for, or else so many, and names the one that fails.
+pub(crate) fn for_each_seed(count: u64, run: fn(u64)) {
     let seeds = match std::env::var("RAINSTORM_RAFT_SEED") {
         Ok(seed) => vec![seed.parse().expect("a seed")],
         Err(_) => (0..std::env::var("RAINSTORM_RAFT_SEEDS")
-            .map_or(1000, |it| it.parse().expect("a number")))
+            .map_or(count, |it| it.parse().expect("a number")))
             .collect(),
     };
     for seed in seeds {
@@ -431,7 +431,7 @@ fn a_follower_that_has_lost_the_end_of_its_log_gets_it_again() {
 
 #[test]
 fn nodes_agree_whatever_happens() {
-    for_each_seed(|seed| _ = run(seed, None));
+    for_each_seed(1000, |seed| _ = run(seed, None));
 }
 
 #[test]

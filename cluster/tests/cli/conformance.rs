@@ -35,11 +35,12 @@ impl PaginatedListStore for Paginated {
 }
 
 async fn check_store(store: &dyn ObjectStore) {
+    // It expects an empty store, which not all others leave.
+    integration::stream_get(store).await;
     integration::put_get_delete_list(store).await;
     integration::put_get_attributes(store).await;
     integration::get_opts(store).await;
     integration::put_opts(store, true).await;
-    integration::stream_get(store).await;
     integration::list_uses_directories_correctly(store).await;
     integration::list_with_delimiter(store).await;
     integration::list_with_offset_exclusivity(store).await;

@@ -240,7 +240,7 @@ fn history(seed: u64, reads_stale: bool) -> History {
 
 #[test]
 fn histories_are_linearizable() {
-    for_each_seed(|seed| {
+    for_each_seed(100, |seed| {
         let history = history(seed, false);
         assert!(is_linearizable(&history), "{history:#?}");
     });

@@ -1,7 +1,6 @@
 //! Records: what is known of one path.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use rainstorm_proto::files as proto;

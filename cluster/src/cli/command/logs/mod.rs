@@ -51,7 +51,7 @@ pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
     let work = async {
         let Target { master, data } = &arguments.target;
         if master.is_none() && owner(data)?.is_none() && data.join(logs::DIRECTORY).is_dir() {
-            return at_rest(arguments, request, &mut screen, context).await;
+            return at_rest(arguments, request, &mut screen).await;
         }
         running(arguments, request, now_us, &mut screen, context).await
     };
@@ -97,12 +97,7 @@ fn request(arguments: &Logs, now_us: i64) -> Result<SearchRequest> {
 }
 
 /// Shows the logs in a directory that no process has: that of its node, and those in its files.
-async fn at_rest(
-    arguments: &Logs,
-    request: SearchRequest,
-    screen: &mut Screen,
-    context: &Context,
-) -> Result<()> {
+async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) -> Result<()> {
     let data = &arguments.target.data;
     if arguments.follow {
         let data = data.display();

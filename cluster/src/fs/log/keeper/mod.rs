@@ -43,6 +43,7 @@ struct Reading {
 }
 
 /// Why the thread goes on.
+#[expect(clippy::large_enum_variant, reason = "it is returned, and never kept")]
 enum Next {
     Asked(Asked),
     /// It is time to do something.
