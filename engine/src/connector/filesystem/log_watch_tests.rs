@@ -232,7 +232,7 @@ proptest! {
 
 #[tokio::test]
 async fn the_last_line_of_a_rotated_log_needs_no_end() {
-    let mut log = Followed::new("t/a.log");
+    let mut log = Followed::new("file:///t/a.log");
     log.append("one\nlast");
     log.read().await.unwrap();
     std::fs::rename(log.log("a.log"), log.log("a.log.1")).unwrap();
