@@ -179,8 +179,7 @@ impl Node {
         let leader = Route::to_leader(Arc::clone(&members), caller.clone(), &first);
         let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
         let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
-        let files = fs::Config::of(&data, clock.clone());
-        let files = fs::Config { masters: Some(masters), ..files };
+        let files = fs::Config { masters: Some(masters), ..fs::Config::of(&data, clock.clone()) };
         let (files, chunks, tidying) = open_files(stored, files, &leader).await?;
         let context = Context {
             name,
@@ -206,13 +205,12 @@ impl Node {
             worker: worker.as_ref().map(Working::worker),
         };
         let serving = serve(parts, &log, listeners, stop.clone())?;
-        let gossiping = tokio::spawn(Arc::clone(&gossip).run());
         let node = Self {
             context,
             leading,
             worker,
+            gossiping: tokio::spawn(Arc::clone(&gossip).run()),
             gossip,
-            gossiping,
             stop,
             serving,
             meeting: None,
@@ -222,11 +220,9 @@ impl Node {
             log,
             data,
         };
-        let node = node.published()?;
-        if belongs {
-            Ok(node.meeting_masters(config.join))
-        } else {
-            node.joined(cluster_id, &first).await
+        match node.published()? {
+            node if belongs => Ok(node.meeting_masters(config.join)),
+            node => node.joined(cluster_id, &first).await,
         }
     }
 

@@ -28,6 +28,27 @@ pub(crate) async fn refused(directory: &Path, arguments: &[&str], words: &[&str]
     }
 }
 
+async fn strangers_are_refused(here: &Path, by: &str) {
+    // A copy of a directory is no second node, and does the first no harm.
+    let mut copy = tokio::process::Command::new("cp");
+    copy.args(["-r", "data-two", "copy"]).current_dir(here);
+    assert!(copy.status().await.unwrap().success());
+    let ran = run(here, &["worker", "--name", "copy", "--join", by, "--data", "copy"]).await;
+    assert!(ran.stderr.contains("has its data directory, or a copy of it"), "{}", ran.stderr);
+    refused(here, &[], &["copy", "has its data directory, or a copy of it"]).await;
+
+    // One of another cluster.
+    let other = ["master", "--name", "other", "--listen", "127.0.0.1:0", "--data", "other"];
+    let (mut other, address_of_other) = serving(here, &other).await;
+    let strays = ["worker", "--name", "stray", "--data", "stray", "--join"];
+    let (mut stray, _) = serving(here, &[&strays[..], &[&address_of_other]].concat()).await;
+    stray.kill().await.unwrap();
+    other.kill().await.unwrap();
+    let ran = run(here, &[&strays[..], &[by]].concat()).await;
+    assert!(ran.stderr.contains("is a node of cluster"), "{}", ran.stderr);
+    refused(here, &[], &["stray", "127.0.0.1", "is a node of cluster"]).await;
+}
+
 #[tokio::test]
 async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     let directory = tempfile::tempdir().unwrap();
@@ -58,24 +79,7 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     let shown = run(here, &["sql", "--master", &address, "-c", "SHOW MEMBERS"]).await.stdout;
     assert!(shown.contains("drained") && shown.contains("maintenance"), "{shown}");
 
-    // A copy of a directory is no second node, and does the first no harm.
-    let mut copy = tokio::process::Command::new("cp");
-    copy.args(["-r", "data-two", "copy"]).current_dir(here);
-    assert!(copy.status().await.unwrap().success());
-    let ran = run(here, &["worker", "--name", "copy", "--join", &by, "--data", "copy"]).await;
-    assert!(ran.stderr.contains("has its data directory, or a copy of it"), "{}", ran.stderr);
-    refused(here, &[], &["copy", "has its data directory, or a copy of it"]).await;
-
-    // One of another cluster.
-    let other = ["master", "--name", "other", "--listen", "127.0.0.1:0", "--data", "other"];
-    let (mut other, address_of_other) = serving(here, &other).await;
-    let strays = ["worker", "--name", "stray", "--data", "stray", "--join"];
-    let (mut stray, _) = serving(here, &[&strays[..], &[&address_of_other]].concat()).await;
-    stray.kill().await.unwrap();
-    other.kill().await.unwrap();
-    let ran = run(here, &[&strays[..], &[&by]].concat()).await;
-    assert!(ran.stderr.contains("is a node of cluster"), "{}", ran.stderr);
-    refused(here, &[], &["stray", "127.0.0.1", "is a node of cluster"]).await;
+    strangers_are_refused(here, &by).await;
 
     // Any node says who is there, and where the master is.
     let ran = run(here, &["members", "--master", &by, "--format", "csv"]).await;

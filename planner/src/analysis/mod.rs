@@ -1,5 +1,7 @@
 //! What is known of tables and functions beyond their types.
 
+mod fields;
+
 use std::collections::BTreeMap;
 
 use datafusion::error::Result;
@@ -9,6 +11,7 @@ use rainstorm_engine::connector::datagen::FIELD_OPTIONS_PREFIX;
 use rainstorm_engine::connector::{self, TableOptions};
 use sqlparser::tokenizer::Span;
 
+pub(crate) use self::fields::{leaf, narrowed};
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::types::declared_length;

@@ -38,7 +38,6 @@ pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
 use self::relation::{Layout, PendingWindow, Place, Relation, field_of};
 pub(crate) use self::sink::{results_for, results_of};
-pub(crate) use self::site::narrowed;
 use self::site::{Site, Sites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};

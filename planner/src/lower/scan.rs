@@ -17,7 +17,7 @@ use super::Lowering;
 use super::expr::physical;
 use super::flow::{Flow, FlowId, FlowKind, FlowNode, schema_of};
 use super::relation::{Layout, Place, Relation, field_of};
-use super::site::{Site, narrowed};
+use super::site::Site;
 use super::subexpression::{self, free_name, part_name};
 use crate::analysis::{describe, source_options};
 use crate::error::{fail, unsupported};

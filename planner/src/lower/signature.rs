@@ -21,6 +21,7 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         None => index.to_string(),
     };
     let left = |index: &usize| column(0, *index);
+    let all = |columns: &[usize]| columns.iter().map(left).collect::<Vec<_>>().join(",");
     let keys = |on: &[(usize, usize)]| {
         let keys =
             on.iter().map(|(one, other)| format!("{}={}", column(0, *one), column(1, *other)));
@@ -29,14 +30,11 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
     let parts = match spec {
         OperatorSpec::Project(exprs) => vec!["project".to_owned(), expressions(exprs)],
         OperatorSpec::Filter(predicate) => vec!["filter".to_owned(), expression(predicate)],
-        OperatorSpec::Unnest(spec) => {
-            vec!["unnest".to_owned(), spec.arrays.iter().map(left).collect()]
-        }
+        OperatorSpec::Unnest(spec) => vec!["unnest".to_owned(), all(&spec.arrays)],
         OperatorSpec::ChangelogEncode(_) => vec!["encode".to_owned()],
         OperatorSpec::WindowAssign(window) => vec!["assign".to_owned(), of_window(*window, &left)],
         OperatorSpec::SessionAssign(spec) => {
-            let keys = spec.keys.iter().map(left).collect::<Vec<_>>().join(",");
-            vec![format!("session {}", spec.gap_ms), left(&spec.time), keys]
+            vec![format!("session {}", spec.gap_ms), left(&spec.time), all(&spec.keys)]
         }
         OperatorSpec::WindowAggregate(spec) => {
             let rows = inputs.first().map(|input| spec.rows(input));
@@ -50,8 +48,7 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         }
         OperatorSpec::GroupAggregate(spec) => {
             let how = emitted(spec.input, spec.emit);
-            let keys = spec.keys.iter().map(left).collect::<Vec<_>>().join(",");
-            vec!["group-aggregate".to_owned(), how, keys, calls(&spec.aggregates)]
+            vec!["group-aggregate".to_owned(), how, all(&spec.keys), calls(&spec.aggregates)]
         }
         OperatorSpec::WindowJoin(spec) => {
             let filter = optional(spec.filter.as_ref());
@@ -76,9 +73,8 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         }
         OperatorSpec::OverAggregate(spec) => {
             let how = emitted(spec.input, spec.emit);
-            let keys = spec.keys.iter().map(left).collect::<Vec<_>>().join(",");
             // What is kept does not depend on what is computed of it.
-            vec!["over".to_owned(), how, keys, order(&spec.order_by, &left)]
+            vec!["over".to_owned(), how, all(&spec.keys), order(&spec.order_by, &left)]
         }
         OperatorSpec::TopN(spec) => top_n(spec, &left),
         OperatorSpec::Limit(spec) => vec![format!("limit {} {}", spec.offset, spec.count)],

@@ -4,17 +4,15 @@
 //! one table, of the same options, that filter alike at the source are one source, which produces what any of them
 //! needs: two sources of one stream would have two watermarks and do the work twice.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, ScalarValue};
-use datafusion::error::Result;
+use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-use crate::analysis::enforces;
+use crate::analysis::{enforces, leaf};
 use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
 use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, unaliased};
@@ -176,27 +174,6 @@ pub(super) fn is_cheap(expr: &Expr) -> bool {
     matches!(expr, Expr::Column(_) | Expr::Literal(..)) || leaf(expr).is_some()
 }
 
-/// Reads a column, or a field of a field … of a struct column, as its path of names.
-fn leaf(expr: &Expr) -> Option<Vec<String>> {
-    match expr {
-        Expr::Column(column) => Some(vec![column.name.clone()]),
-        Expr::ScalarFunction(call) if call.func.name() == "get_field" => {
-            let (base, names) = call.args.split_first()?;
-            let mut path = leaf(base)?;
-            for name in names {
-                let Expr::Literal(value, _) = name else { return None };
-                path.push(text(value)?);
-            }
-            Some(path)
-        }
-        _ => None,
-    }
-}
-
-fn text(value: &ScalarValue) -> Option<String> {
-    value.try_as_str().flatten().map(str::to_owned)
-}
-
 /// Returns what an expression reads of a table: its columns, fields of them, and the event time.
 fn leaves(expr: &Expr, time: Option<&Expr>) -> Vec<Expr> {
     let mut columns = Vec::new();
@@ -280,54 +257,4 @@ fn field_places(schema: &Schema, path: &[String]) -> Vec<usize> {
         }
     }
     places
-}
-
-/// The fields of a column that are used; none of a struct's fields listed means all of it.
-#[derive(Debug, Default)]
-struct Used {
-    whole: bool,
-    fields: BTreeMap<String, Used>,
-}
-
-impl Used {
-    fn add(&mut self, path: &[String]) {
-        match path.split_first() {
-            None => self.whole = true,
-            Some((name, rest)) => self.fields.entry(name.clone()).or_default().add(rest),
-        }
-    }
-
-    fn narrow(&self, field: &FieldRef) -> FieldRef {
-        let DataType::Struct(fields) = field.data_type() else { return Arc::clone(field) };
-        if self.whole {
-            return Arc::clone(field);
-        }
-        let kept = fields
-            .iter()
-            .filter_map(|inner| self.fields.get(inner.name()).map(|used| used.narrow(inner)));
-        let data_type = DataType::Struct(kept.collect());
-        Arc::new(Field::new(field.name(), data_type, field.is_nullable()))
-    }
-}
-
-/// Narrows a table's columns to those that expressions use, structs to the fields used.
-pub(crate) fn narrowed<'a>(
-    schema: &SchemaRef,
-    exprs: impl IntoIterator<Item = &'a Expr>,
-) -> Result<SchemaRef> {
-    let mut used = Used::default();
-    for expr in exprs {
-        expr.apply(|expr| match leaf(expr) {
-            Some(path) => {
-                used.add(&path);
-                Ok(TreeNodeRecursion::Jump)
-            }
-            None => Ok(TreeNodeRecursion::Continue),
-        })?;
-    }
-    let kept = schema
-        .fields()
-        .iter()
-        .filter_map(|field| used.fields.get(field.name()).map(|used| used.narrow(field)));
-    Ok(Arc::new(Schema::new(kept.collect::<Vec<_>>())))
 }

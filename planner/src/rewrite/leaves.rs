@@ -6,8 +6,8 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan};
 
+use crate::analysis::narrowed;
 use crate::catalog::CatalogTable;
-use crate::lower::narrowed;
 use crate::stream::{Watermark, WindowTable, node_of};
 
 /// Narrows the table below a projection or an aggregation, beyond which none of its columns is seen.
