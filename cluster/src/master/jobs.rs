@@ -51,7 +51,8 @@ impl Drop for NameClaim {
 impl Jobs {
     /// Makes the jobs of a master that comes after others, all of which had lower numbers.
     pub(super) fn after(past: Vec<client::Job>, leader_epoch: u64) -> Self {
-        let run = Arc::new(AtomicU64::new(leader_epoch << 32));
+        // Each recovery of the masters adds a billion to the epoch.
+        let run = Arc::new(AtomicU64::new(leader_epoch << 24));
         Self { past: Arc::new(Mutex::new(past)), run, leader_epoch, ..Self::default() }
     }
 
