@@ -19,7 +19,7 @@ use super::flow::{Flow, FlowId, FlowKind, FlowNode, schema_of};
 use super::relation::{Layout, Place, Relation, field_of};
 use super::site::Site;
 use super::subexpression::{self, free_name, part_name};
-use crate::analysis::{describe, source_options};
+use crate::analysis::{describe, narrowed, source_options};
 use crate::error::{fail, unsupported};
 use crate::rewrite::can_fail;
 use crate::visit::Rewrite;
