@@ -47,6 +47,8 @@ struct Pending {
     /// What the sink made ready, with the first checkpoint that covers it. It stays until that or a later
     /// one is committed: neither a checkpoint that fails nor a master that dies takes it along.
     committables: Vec<(Epoch, Committable)>,
+    /// What it made ready at its end, until a checkpoint comes to cover that.
+    last: Vec<Committable>,
 }
 
 impl Snapshots {
@@ -59,6 +61,7 @@ impl Snapshots {
                 taken: BTreeMap::new(),
                 finished: None,
                 committables: Vec::new(),
+                last: Vec::new(),
             };
             (task, pending)
         };
@@ -98,10 +101,8 @@ impl Snapshots {
         committables: Vec<Committable>,
     ) {
         let Some(pending) = self.tasks.get_mut(&task) else { return };
-        let next = pending.taken.keys().next_back().copied().max(Some(self.reported));
-        let next = Epoch(next.unwrap_or_default().0 + 1);
         pending.finished = Some(snapshot);
-        pending.committables.extend(committables.into_iter().map(|made| (next, made)));
+        pending.last = committables;
     }
 
     /// Returns the next checkpoint that all tasks have passed, each once.
@@ -140,6 +141,9 @@ impl Pending {
     fn give(&mut self, epoch: Epoch, gathered: &mut Gathered) -> Option<Counts> {
         let taken = self.taken.remove(&epoch);
         self.taken.retain(|other, _| *other > epoch);
+        if taken.is_none() {
+            self.committables.extend(self.last.drain(..).map(|made| (epoch, made)));
+        }
         let snapshot = taken.or_else(|| self.finished.clone())?;
         gathered.holds.extend(snapshot.holds);
         gathered.alignment = gathered.alignment.max(snapshot.alignment);
@@ -247,6 +251,17 @@ mod tests {
         check(&mut snapshots, Some((3, &["b-end"])));
         trigger(&mut snapshots, 4);
         check(&mut snapshots, Some((4, &[])));
+    }
+
+    #[test]
+    fn what_ends_before_the_first_checkpoint_of_a_later_attempt_is_in_that() {
+        let mut snapshots = two_tasks();
+        finish(&mut snapshots, 0, "a");
+        trigger(&mut snapshots, 7);
+        finish(&mut snapshots, 1, "b");
+        let (_, gathered) = snapshots.next_complete().unwrap();
+        let expected = ["a", "b"].map(|made| (Epoch(7), Committable(made.into())));
+        assert_eq!(gathered.committables[&SINK], expected);
     }
 
     #[test]
