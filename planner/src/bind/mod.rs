@@ -3,7 +3,7 @@
 mod casts;
 mod changelog;
 mod element;
-mod frames;
+mod explicit;
 mod group_window;
 mod hinted;
 mod relation;
@@ -118,7 +118,7 @@ impl<'a> Binder<'a> {
     fn query(&self, query: &Query) -> Result<LogicalPlan> {
         let mut query = query.clone();
         group_window::rewrite(&mut query)?;
-        frames::write_out(&mut query);
+        explicit::write_out(&mut query);
         casts::tell_apart(&mut query, self.context.functions);
         let statement = Statement::Query(Box::new(query));
         let plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
