@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::FieldRef;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ScalarValue, TableReference, internal_err};
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
 use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -23,7 +23,7 @@ use crate::analysis::{enforces, source_options};
 use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
 use crate::lower::{free_name, part_name, physical};
-use crate::rewrite::{self, batch_rules, guarded, leaves};
+use crate::rewrite::{self, batch_rules, correlated, guarded, leaves};
 use crate::settings::Settings;
 use crate::stream::{TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
@@ -182,12 +182,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
 fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     refuse_streaming(plan)?;
     refuse_second_reading(plan)?;
-    let optimized = match rewrite::run(batch_rules(plan)?, plan.clone()) {
-        Err(error) if matches!(error.find_root(), DataFusionError::SchemaError(..)) => {
-            return Err(correlated());
-        }
-        optimized => optimized?,
-    };
+    let optimized = rewrite::run(batch_rules(plan)?, plan.clone())?;
     let mut left = None;
     optimized.apply_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
@@ -257,11 +252,6 @@ fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(())
-}
-
-fn correlated() -> DataFusionError {
-    let message = "this correlated subquery is not supported";
-    fail(unsupported(Span::empty(), message).with_help("use a join"))
 }
 
 fn subquery(expr: &Expr) -> Option<&'static str> {

@@ -22,7 +22,7 @@ mod watermarks;
 
 use std::sync::Arc;
 
-use datafusion::error::Result;
+use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
@@ -36,6 +36,7 @@ use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggreg
 use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;
 use datafusion::optimizer::scalar_subquery_to_join::ScalarSubqueryToJoin;
 use datafusion::optimizer::{Optimizer, OptimizerContext, OptimizerRule};
+use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::batch_rules;
 use self::empty::EliminateEmpty;
@@ -45,6 +46,7 @@ pub(crate) use self::guards::{Asked, filtered, guarded, lazy};
 use self::marks::MarkSubqueries;
 pub(crate) use self::simplify::Simplify;
 pub(crate) use self::top_n::first_rows;
+use crate::error::{fail, unsupported};
 use crate::options::options;
 use crate::stream::{self, Results};
 use crate::visit::Rewrite;
@@ -121,5 +123,16 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
     // Without a start time nothing folds the current time into a constant.
     let context = OptimizerContext::new_with_config_options(Arc::new(options()))
         .without_query_execution_start_time();
-    keys::hidden_from(plan, |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {}))
+    let optimize = |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {});
+    keys::hidden_from(plan, optimize).map_err(|error| match error.find_root() {
+        // Columns are lost or doubled where conditions are pulled out of subqueries.
+        DataFusionError::SchemaError(..) => correlated(),
+        _ => error,
+    })
+}
+
+/// Refuses a subquery of which no join can be made.
+pub(crate) fn correlated() -> DataFusionError {
+    let message = "this correlated subquery is not supported";
+    fail(unsupported(Span::empty(), message).with_help("use a join"))
 }
