@@ -47,7 +47,7 @@ pub use config::{Config, FileInfo, Masters};
 pub use error::{FsError, FsErrorKind};
 pub(crate) use log::backup::Backup;
 pub use log::replica::Lead;
-pub(crate) use log::stored::StoredLog;
+pub(crate) use log::stored::{StoredLog, timeline_start};
 pub(crate) use masters::MastersServer;
 pub use records::history::Change;
 pub use sdfs::Sdfs;

@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use super::json;
 use super::manifest::{CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
 use super::message::{Kept, RestorePoint};
+use crate::fs::timeline_start;
 use crate::identity::unique_id;
 
 /// How many checkpoints stay restorable, apart from savepoints.
@@ -137,7 +138,8 @@ impl CheckpointStore {
             },
             |current| current.head.clone(),
         );
-        head.generation += 1;
+        // Tables outside of SDFS may know generations that a recovery of the masters has forgotten.
+        head.generation = head.generation.max(timeline_start(leader_epoch)) + 1;
         head.leader_epoch = leader_epoch;
         head.checkpoints.retain(|kept| from.is_none_or(|from| kept.epoch <= from.epoch));
         let current = self.replace(current.as_ref(), head).await?;

@@ -14,6 +14,7 @@ use super::Shared;
 use super::adoption::adopt;
 use super::attempts::LastAttempt;
 use super::convert::SharedGraph;
+use crate::fs::timeline_start;
 use crate::job::{
     CheckpointStore, Head, HeldHead, JobConfig, Manifest, Prepared, RestorePoint, restore,
 };
@@ -90,6 +91,7 @@ pub(super) async fn prepare(
     last: Option<&LastAttempt>,
 ) -> Result<(Option<HeldHead>, Prepared)> {
     if let Some(last) = last
+        && !is_before_recovery(shared, last.head.generation)
         && let Some((held, adopted)) = adopt(shared, store, &config.job, last).await?
     {
         let start = match held.head.checkpoints.last() {
@@ -185,7 +187,7 @@ async fn roll_back(
     manifest: &Manifest,
 ) -> Result<()> {
     let epoch = manifest.checkpoint.epoch;
-    if head.last_epoch == epoch {
+    if head.last_epoch == epoch && !is_before_recovery(shared, manifest.checkpoint.generation) {
         return Ok(());
     }
     let generation = Generation(head.generation);
@@ -195,6 +197,11 @@ async fn roll_back(
         sinks.get(spec, shared)?.roll_back(&id).await?;
     }
     Ok(())
+}
+
+/// Tells whether the masters were recovered since a generation began: it may have got further than `head` says.
+fn is_before_recovery(shared: &Shared, generation: u64) -> bool {
+    generation < timeline_start(shared.jobs.leader_epoch())
 }
 
 /// Returns the sinks that are tables.

@@ -55,7 +55,9 @@ pub(super) fn restore(file: &Path, path: &Path) -> Result<()> {
         return Err(refused(path, "belongs to another cluster than the backup"));
     }
     let mut log = match StoredLog::exists(&config).then(|| StoredLog::open_or_join(&config)) {
-        Some(Ok(log)) if !log.is_blank() => return Err(refused(path, "has a log that is whole")),
+        Some(Ok(log)) if !log.is_blank() => {
+            return Err(refused(path, "has a log that is whole: restore into a new directory"));
+        }
         None | Some(Err(FsError::Corrupt { .. })) => {
             StoredLog::set_aside(&config)?;
             data.renew_node()?;

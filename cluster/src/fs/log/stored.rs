@@ -21,9 +21,14 @@ const TIMELINE_TERMS: Term = 1_000_000_000;
 /// What the directory of a log that was set aside is called, before the id of the node whose it was.
 const SET_ASIDE: &str = "records-of-";
 
+/// Returns the term with which the last recovery before this one went on; 0 where there was none.
+pub(crate) fn timeline_start(term: Term) -> Term {
+    term - term % TIMELINE_TERMS
+}
+
 /// Tells whether a term is of a later timeline than a node's own. One that has never heard of a term is of none.
 pub(super) fn supersedes(term: Term, own: Term) -> bool {
-    own > 0 && term / TIMELINE_TERMS > own / TIMELINE_TERMS
+    own > 0 && timeline_start(term) > own
 }
 
 /// A log that has been read from a node's disk. All calls block on that.

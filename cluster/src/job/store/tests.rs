@@ -202,3 +202,13 @@ async fn the_leader_before_neither_commits_nor_deploys_once_the_job_is_adopted()
     new.collect_garbage(&head).await.unwrap();
     assert_eq!(new.attempt::<String>(&head).await.unwrap().unwrap(), "first");
 }
+
+#[tokio::test]
+async fn generations_that_a_recovery_has_forgotten_are_not_given_again() {
+    let store = open(&Arc::default(), "a");
+    for (leader_epoch, expected) in
+        [(5, 1), (1_000_000_001, 1_000_000_001), (1_000_000_009, 1_000_000_002)]
+    {
+        assert_eq!(claim(&store, leader_epoch, None).await.unwrap().0.head.generation, expected);
+    }
+}
