@@ -18,6 +18,9 @@ use crate::fs::{Disk, DiskRef, RealDisk};
 /// Where a master has the cluster's files, in its directory.
 pub(crate) const FILES_DIRECTORY: &str = "sdfs";
 const IDENTITY_FILE: &str = "identity";
+/// Holds room for the few small files that a start writes: a node on a full disk goes on reading and deleting.
+const RESERVE_FILE: &str = "reserve";
+const RESERVE_BYTES: usize = 128 << 10;
 const LOCK_FILE: &str = "lock";
 const MASTERS_FILE: &str = "masters";
 const MAGIC: &str = "rainstorm data directory";
@@ -122,6 +125,16 @@ impl From<UuidText> for String {
     }
 }
 
+/// Writes the reserve anew beside itself, and gives its room away where there is none for that.
+fn keep_or_free_reserve(directory: &Path) {
+    let reserve = directory.join(RESERVE_FILE);
+    let new = reserve.with_extension("new");
+    let has_room = fs::write(&new, vec![0; RESERVE_BYTES]).is_ok();
+    // Whatever else is wrong with the directory, the next write tells.
+    let _ = fs::remove_file(&reserve);
+    let _ = if has_room { fs::rename(new, reserve) } else { fs::remove_file(new) };
+}
+
 /// An open data directory. Others are kept out until it is dropped or its process ends.
 #[derive(Debug)]
 pub struct DataDirectory {
@@ -143,6 +156,7 @@ impl DataDirectory {
                 .map_err(failed("create data directory", path))?;
         }
         let mut lock = Self::lock(path)?;
+        keep_or_free_reserve(path);
         write_owner(&mut lock, None).map_err(failed("write lock file in", path))?;
         let mut identity = match read_identity(&path.join(IDENTITY_FILE))? {
             Some(identity) => identity,
