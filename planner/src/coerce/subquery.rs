@@ -14,10 +14,10 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchemaRef, ScalarValue};
 use datafusion::error::Result;
-use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
+use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
-    SkipType, Subquery, lit, when,
+    SkipType, Subquery, binary_expr, lit, when,
 };
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::Span;
@@ -81,7 +81,7 @@ impl Condition<'_> {
             }
             expr if is_link(&expr) => self.parts(expr, place),
             Expr::Exists(test) => exists(test),
-            Expr::SetComparison(test) => compared(test),
+            Expr::SetComparison(test) => self.compared(test),
             Expr::InSubquery(test) => self.is_in(test, place),
             // NOT (x IN (…)) is another way to write it.
             Expr::Not(inner) => match *inner {
@@ -123,10 +123,12 @@ impl Condition<'_> {
         match place {
             Place::Anywhere => {
                 let unknown = self.matches(&test, Expr::is_null)?;
-                let is_in = Expr::InSubquery(InSubquery { negated: false, ..test.clone() });
-                let known = when(is_in, lit(true))
-                    .when(unknown, lit(ScalarValue::Boolean(None)))
-                    .otherwise(lit(false))?;
+                let is_in = if is_correlated {
+                    self.matches(&test, |equal| equal)?
+                } else {
+                    Expr::InSubquery(InSubquery { negated: false, ..test.clone() })
+                };
+                let known = three_valued(is_in, unknown)?;
                 Ok(Transformed::yes(if test.negated { !known } else { known }))
             }
             Place::Conjunct if is_joined => Ok(Transformed::no(Expr::InSubquery(test))),
@@ -141,9 +143,42 @@ impl Condition<'_> {
         }
     }
 
+    fn compared(&self, test: SetComparison) -> Result<Transformed<Expr>> {
+        refuse_numbered(&test.subquery, false)?;
+        // What holds for one row holds for any and for all.
+        if is_one_row(&test.subquery)? {
+            let row = Box::new(Expr::ScalarSubquery(test.subquery));
+            return Ok(Transformed::yes(Expr::BinaryExpr(BinaryExpr::new(
+                test.expr, test.op, row,
+            ))));
+        }
+        // DataFusion would take the query's column, once that is cast, for the one in its conditions.
+        let Some(op) = test.op.swap().filter(|_| !test.subquery.outer_ref_columns.is_empty())
+        else {
+            let subquery = apart(&test.subquery, &test.expr)?;
+            return Ok(Transformed::yes(Expr::SetComparison(SetComparison { subquery, ..test })));
+        };
+        let any =
+            |condition: fn(Expr) -> Expr| self.has_row(&test.subquery, op, &test.expr, condition);
+        Ok(Transformed::yes(match test.quantifier {
+            SetQuantifier::Any => three_valued(any(Expr::is_true)?, any(Expr::is_null)?)?,
+            SetQuantifier::All => !three_valued(any(Expr::is_false)?, any(Expr::is_null)?)?,
+        }))
+    }
+
     /// Tells whether a row of a query fulfils a condition on its being equal.
     fn matches(&self, test: &InSubquery, condition: impl Fn(Expr) -> Expr) -> Result<Expr> {
-        let InSubquery { expr, subquery, .. } = test;
+        self.has_row(&test.subquery, Operator::Eq, &test.expr, condition)
+    }
+
+    /// Tells whether a row of a query fulfils a condition on `row op expr`.
+    fn has_row(
+        &self,
+        subquery: &Subquery,
+        op: Operator,
+        expr: &Expr,
+        condition: impl Fn(Expr) -> Expr,
+    ) -> Result<Expr> {
         let subquery = &apart(subquery, expr)?;
         let column = Expr::Column(subquery.subquery.schema().columns().swap_remove(0));
         let mut outer_ref_columns = subquery.outer_ref_columns.clone();
@@ -156,15 +191,19 @@ impl Condition<'_> {
             }
             other => Ok(Transformed::no(other)),
         })?;
-        let equal = column.eq(outer.data);
-        let equal = agree::of_expr(equal, subquery.subquery.schema(), self.functions)?.data;
+        let compared = binary_expr(column, op, outer.data);
+        let compared = agree::of_expr(compared, subquery.subquery.schema(), self.functions)?.data;
         let plan = LogicalPlanBuilder::from(Arc::clone(&subquery.subquery))
-            .filter(condition(equal))?
+            .filter(condition(compared))?
             .build()?;
         let spans = subquery.spans.clone();
         let subquery = Subquery { subquery: Arc::new(plan), outer_ref_columns, spans };
         Ok(Expr::Exists(Exists { subquery, negated: false }))
     }
+}
+
+fn three_valued(is_true: Expr, is_unknown: Expr) -> Result<Expr> {
+    when(is_true, lit(true)).when(is_unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(false))
 }
 
 /// Gives the column of a query a qualifier where it has none, as that of a UNION: DataFusion takes it
@@ -199,17 +238,6 @@ fn exists(test: Exists) -> Result<Transformed<Expr>> {
         return Ok(Transformed::yes(lit(!test.negated)));
     }
     Ok(Transformed::no(Expr::Exists(test)))
-}
-
-/// What holds for one row holds for any and for all.
-fn compared(test: SetComparison) -> Result<Transformed<Expr>> {
-    refuse_numbered(&test.subquery, false)?;
-    if !is_one_row(&test.subquery)? {
-        let subquery = apart(&test.subquery, &test.expr)?;
-        return Ok(Transformed::yes(Expr::SetComparison(SetComparison { subquery, ..test })));
-    }
-    let row = Box::new(Expr::ScalarSubquery(test.subquery));
-    Ok(Transformed::yes(Expr::BinaryExpr(BinaryExpr::new(test.expr, test.op, row))))
 }
 
 /// Tells whether a correlated query aggregates all that belongs to a row: it answers with one row,
