@@ -355,7 +355,7 @@ impl ScriptRun {
             (_, None) => return Err(Stop::Cancelled(job.id.clone())),
         }
         if is_durable(&plan) {
-            self.forget(number, &job.id);
+            self.forget(number, &job.id).await;
         }
         if plan.analyzed {
             return analyze::job(job, events).await;
@@ -433,27 +433,15 @@ impl ScriptRun {
     }
 
     /// Deletes the checkpoints of a job that has finished and that nobody can name again.
-    fn forget(&self, number: usize, id: &JobId) {
+    async fn forget(&self, number: usize, id: &JobId) {
         if self.named {
             return;
         }
-        let (store, id) = (Arc::clone(&self.shared.node.files), id.clone());
-        let directory = self.directory(number);
-        tokio::spawn(async move {
-            let listed = object_store::ObjectStore::list(&*store, Some(&directory));
-            let deleted =
-                listed
-                    .try_for_each(|file| {
-                        let store = Arc::clone(&store);
-                        async move {
-                            object_store::ObjectStoreExt::delete(&*store, &file.location).await
-                        }
-                    })
-                    .await;
-            if let Err(error) = deleted {
-                tracing::warn!(job_id = %id, %error, "checkpoints of a finished job stay");
-            }
-        });
+        let store = &self.shared.node.files;
+        let files = store.list(Some(&self.directory(number))).map_ok(|file| file.location);
+        if let Err(error) = store.delete_stream(Box::pin(files)).try_collect::<Vec<_>>().await {
+            tracing::warn!(job_id = %id, %error, "checkpoints of a finished job stay");
+        }
     }
 }
 
