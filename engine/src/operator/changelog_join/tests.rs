@@ -180,6 +180,16 @@ fn rows_that_are_older_than_the_ttl_are_forgotten() {
     }
 }
 
+#[test]
+fn rows_that_were_dropped_at_the_end_of_the_other_side_do_not_expire_again() {
+    let spec = OperatorSpec::ChangelogJoin(spec(JoinType::LeftSemi, [APPEND; 2]));
+    let mut test = Harness::with_ports_and_ttl(spec, &["k:int n:int"; 2], "k:int n:int", 1000);
+    test.rows_at(0, "+ 1 10");
+    test.end(1);
+    test.time(5000);
+    assert_eq!(test.operator().next_timer(), None);
+}
+
 /// A linear congruential generator is random enough to vary a test.
 struct Random(u64);
 

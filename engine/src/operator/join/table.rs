@@ -141,7 +141,7 @@ impl Table {
     /// by which the numbers of the others fall.
     pub(in crate::operator) fn drop_first(&mut self, count: usize) -> usize {
         let ends = self.starts.iter().skip(1).map(|start| *start as usize).chain([self.len()]);
-        let batches = ends.take_while(|end| *end <= count).count();
+        let batches = ends.take(self.batches.len()).take_while(|end| *end <= count).count();
         let mut dropped = 0;
         for rows in self.batches.drain(..batches) {
             self.batch_bytes -= held_bytes(&rows);
