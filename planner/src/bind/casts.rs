@@ -3,6 +3,7 @@
 //! DataFusion names what it aggregates and groups by after its expression, without the casts in it, and
 //! refuses a query with two columns of one name: `SUM(k)` beside `SUM(CAST(k AS DOUBLE))`. There the casts
 //! get a function around them that stays in the name.
+//! The same goes for subqueries, and for UNNEST, where it takes one column for the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -23,13 +24,21 @@ pub(super) fn tell_apart(query: &mut Query, functions: &Registry) {
         return;
     }
     change_expressions(query, |expr| {
-        let text = if matches!(expr, Expr::Cast { .. }) { expr.to_string() } else { return };
+        let text = if is_nameless(expr) { expr.to_string() } else { return };
         if casts.contains(&text) {
             let cast = std::mem::replace(expr, Expr::value(Value::Null));
             let (span, written) = (cast.span(), Expr::value(Value::SingleQuotedString(text)));
             *expr = call(AS_WRITTEN, vec![cast, written], span);
         }
     });
+}
+
+/// Tells whether the name of a column leaves out what a part of its expression says.
+fn is_nameless(part: &Expr) -> bool {
+    matches!(
+        part,
+        Expr::Cast { .. } | Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. }
+    )
 }
 
 /// What columns are named after.
@@ -43,7 +52,7 @@ impl Named<'_> {
     fn note(&mut self, expr: &Expr) {
         let mut casts = Vec::new();
         let _ = visit_expressions(expr, |part| {
-            if matches!(part, Expr::Cast { .. }) {
+            if is_nameless(part) {
                 casts.push(part.to_string());
             }
             ControlFlow::<()>::Continue(())
@@ -53,6 +62,8 @@ impl Named<'_> {
             change_expressions(&mut name, |part| {
                 if let Expr::Cast { expr, .. } = part {
                     *part = std::mem::replace(expr, Expr::value(Value::Null));
+                } else if is_nameless(part) {
+                    *part = Expr::value(Value::Null);
                 }
             });
         }
@@ -75,6 +86,7 @@ impl Visitor for Named<'_> {
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         if let Expr::Function(function) = expr
             && (function.over.is_some()
+                || function.name.to_string().eq_ignore_ascii_case("unnest")
                 || self.functions.aggregate(&function.name.to_string()).is_some())
         {
             self.note(expr);

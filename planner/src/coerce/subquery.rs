@@ -80,6 +80,16 @@ impl Condition<'_> {
                 self.parts(expr, Place::Truth)
             }
             expr if is_link(&expr) => self.parts(expr, place),
+            // Joins would draw it more than once for a row, or once for all.
+            Expr::InSubquery(InSubquery { expr, .. })
+            | Expr::SetComparison(SetComparison { expr, .. })
+                if expr.is_volatile() =>
+            {
+                let message = "IN, ANY or ALL with a query is not supported of a value that changes with each call";
+                Err(fail(
+                    unsupported(Span::empty(), message).with_help("select it as a column first"),
+                ))
+            }
             Expr::Exists(test) => exists(test),
             Expr::SetComparison(test) => self.compared(test),
             Expr::InSubquery(test) => self.is_in(test, place),

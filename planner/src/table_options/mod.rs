@@ -31,6 +31,10 @@ pub(crate) fn check_hint(
             let message = "a hint cannot change a table's connector";
             return refused(option.key_span, message, "CREATE TABLE … LIKE makes another table");
         }
+        if option.key == CHANGELOG_COLUMN {
+            let message = "a hint cannot make a table a changelog";
+            return refused(option.key_span, message, "CREATE TABLE … LIKE makes another table");
+        }
         if option.key == "path" {
             if path::is_relative(&option.value) && context.base_directory.is_none() {
                 let message = "a view cannot have a relative path: it may be read anywhere";
