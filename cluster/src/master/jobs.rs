@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::job::Job;
+use crate::fs::timeline_start;
 use crate::job::{JobState, Message, WorkerId};
 
 /// Ended jobs that are remembered for `SHOW JOBS`.
@@ -51,8 +52,7 @@ impl Drop for NameClaim {
 impl Jobs {
     /// Makes the jobs of a master that comes after others, all of which had lower numbers.
     pub(super) fn after(past: Vec<client::Job>, leader_epoch: u64) -> Self {
-        // Each recovery of the masters adds a billion to the epoch.
-        let run = Arc::new(AtomicU64::new(leader_epoch << 24));
+        let run = Arc::new(AtomicU64::new((leader_epoch - timeline_start(leader_epoch)) << 32));
         Self { past: Arc::new(Mutex::new(past)), run, leader_epoch, ..Self::default() }
     }
 

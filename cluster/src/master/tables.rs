@@ -104,7 +104,8 @@ pub(super) async fn prepare(
     }
     if !config.durable {
         let start = beginning(shared, graph, config).await?;
-        return Ok((None, Prepared { generation: Generation(1), ..start }));
+        let generation = Generation(timeline_start(shared.jobs.leader_epoch()) + 1);
+        return Ok((None, Prepared { generation, ..start }));
     }
     // Before the claim: a job that cannot even find its files does not take the place of the
     // checkpoints of its last run.

@@ -75,7 +75,7 @@ pub(crate) fn found_cluster(
             return Err(FsError::Invalid(format!("{} {text}", data.path().display())).into());
         }
         // It was to join a cluster, and never did.
-        log.force(files.node)?;
+        log.force(files.node, 0)?;
     }
     data.found_cluster()?;
     Ok(log)

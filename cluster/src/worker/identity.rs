@@ -1,5 +1,6 @@
 //! Names one deployment of a job.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use rainstorm_engine::task::TaskId;
@@ -7,12 +8,14 @@ use rainstorm_engine::{Attempt, Generation, JobId, StageId};
 use rainstorm_proto::worker as proto;
 use tonic::Status;
 
+use crate::fs::timeline_start;
+
 /// One deployment of a job; of one job, newer ones are greater.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AttemptId {
     /// The job.
     pub job: JobId,
-    /// Grows with each leading master and with each start of a job there.
+    /// Grows with each leading master and with each start of a job there, until the masters are recovered.
     pub run: u64,
     /// How often it was started or taken over.
     pub generation: Generation,
@@ -45,6 +48,19 @@ impl AttemptId {
             attempt: self.attempt.0,
             leader_epoch,
         }
+    }
+}
+
+impl Ord for AttemptId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let age = |id: &Self| (timeline_start(id.generation.0), id.run, id.generation, id.attempt);
+        (&self.job, age(self)).cmp(&(&other.job, age(other)))
+    }
+}
+
+impl PartialOrd for AttemptId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

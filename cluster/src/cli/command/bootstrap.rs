@@ -43,7 +43,7 @@ pub(super) fn recover(path: &Path, force: bool) -> Result<()> {
         let text = "--force makes it the only master, and loses what others have beyond that";
         return Err(refused(path, &format!("has {end}: {text}")));
     }
-    log.force(config.node)?;
+    log.force(config.node, config.clock.now_ms())?;
     write_results(format!("{} is the only master now, with {end}\n", path.display()).as_bytes())
 }
 
@@ -67,7 +67,7 @@ pub(super) fn restore(file: &Path, path: &Path) -> Result<()> {
     };
     let text = format!("restored {}\n", backup.describe());
     data.join_cluster(backup.cluster_id)?;
-    log.restore(backup, data.identity().node_id)?;
+    log.restore(backup, data.identity().node_id, config.clock.now_ms())?;
     write_results(text.as_bytes())
 }
 

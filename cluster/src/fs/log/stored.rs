@@ -98,8 +98,11 @@ impl StoredLog {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn force(&mut self, node: Uuid) -> Result<()> {
-        let term = (self.known.saved.ballot.term + 1).next_multiple_of(TIMELINE_TERMS);
+    pub(crate) fn force(&mut self, node: Uuid, now_ms: i64) -> Result<()> {
+        // A backup knows nothing of the timelines that were begun after it, and the time of day does.
+        let timeline =
+            (now_ms / 1000).unsigned_abs().max(self.known.saved.ballot.term / TIMELINE_TERMS + 1);
+        let term = timeline * TIMELINE_TERMS;
         let at = Position { term, index: self.last().index + 1 };
         self.known.saved.ballot = Ballot { term, vote: Some(node) };
         self.known.saved.entries.push(Entry { at, content: Content::Group(Group::of(node)) });
@@ -116,9 +119,9 @@ impl StoredLog {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn restore(&mut self, backup: Backup, node: Uuid) -> Result<()> {
+    pub(crate) fn restore(&mut self, backup: Backup, node: Uuid, now_ms: i64) -> Result<()> {
         self.known = backup.known;
-        self.force(node)
+        self.force(node, now_ms)
     }
 
     /// Moves what is left of a node's log out of the way. The node has forgotten its votes then, and must get
