@@ -56,6 +56,7 @@ use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::{Mutex, watch};
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use self::admin_states::AdminStates;
@@ -84,6 +85,8 @@ struct Shared {
 /// The master of a cluster, as a part of a [`Node`](crate::node::Node).
 pub struct Master {
     shared: Arc<Shared>,
+    /// Cancelled when it leads no more, and is to take up no further script.
+    leads: CancellationToken,
 }
 
 /// The master of a node, while that leads.
@@ -133,12 +136,13 @@ impl Master {
             jobs,
             keeping_admin_states: Mutex::default(),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(shared), leads: CancellationToken::new() })
     }
 
     /// Goes on with the scripts that were submitted to the last master and had not ended with it.
     pub fn take_up_submitted(&self) {
-        tokio::spawn(submitted::take_up(Arc::clone(&self.shared)));
+        let take_up = submitted::take_up(Arc::clone(&self.shared));
+        tokio::spawn(self.leads.clone().run_until_cancelled_owned(take_up));
     }
 
     /// Lists all jobs with their tasks, newest first.
@@ -158,11 +162,13 @@ impl Master {
 
     /// Leaves the tasks of submitted scripts running for the next master, and stops all other jobs.
     pub(crate) fn resign(&self) {
+        self.leads.cancel();
         self.shared.jobs.resign();
     }
 
     /// Stops all jobs and returns when they have stopped. Submitted scripts go on with the next master.
     pub async fn cancel_jobs(&self) {
+        self.leads.cancel();
         self.shared.jobs.suspend_all().await;
     }
 }

@@ -7,21 +7,29 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use futures::TryStreamExt as _;
+use futures::future::join_all;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
-use rainstorm_engine::{Error, Result};
+use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_proto::client::{ExecuteRequest, Restore};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::run_record::RunRecord;
 use super::{Shared, script};
-use crate::job::{CheckpointStore, json};
+use crate::job::{CheckpointStore, Head, json};
+
+/// How long a master waits for the nodes that hold what a script goes on from. One that has just started knows none.
+const FILES_TIMEOUT: Duration = Duration::from_mins(10);
+/// Time between two tries meanwhile.
+const FILES_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A script that runs without a client.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -76,6 +84,9 @@ impl Submitted {
             let store =
                 CheckpointStore::new(Arc::clone(&shared.node.files), step, &shared.node.writer());
             let held = store.head().await?;
+            if let Some(held) = &held {
+                fetch(&store, &held.head).await?;
+            }
             let latest = held.and_then(|held| Some(held.head.checkpoints.last()?.epoch));
             let is_of = |run: &BTreeMap<usize, u64>| {
                 number.and_then(|number| run.get(&number).copied()) == latest
@@ -86,6 +97,15 @@ impl Submitted {
         let from = if gets_on { String::new() } else { request.from };
         Ok(ExecuteRequest { restore, fresh: !gets_on, from, ..request })
     }
+}
+
+/// Reads what a job will go on from, and fails where that may succeed later. Of damage the job tells.
+async fn fetch(store: &CheckpointStore, head: &Head) -> Result<()> {
+    let mut errors = vec![store.attempt::<IgnoredAny>(head).await.err()];
+    if let Some(latest) = head.checkpoints.last() {
+        errors.push(store.manifest(latest).await.err());
+    }
+    errors.into_iter().flatten().find(|error| error.kind() == ErrorKind::Retry).map_or(Ok(()), Err)
 }
 
 /// Forgets the script of a name, which has ended.
@@ -101,15 +121,17 @@ pub(super) async fn take_up(shared: Arc<Shared>) {
         Ok(names) => names,
         Err(error) => return tracing::error!(%error, "submitted scripts are not started again"),
     };
-    for name in names {
-        match go_on(&shared, &name).await {
+    let shared = &shared;
+    let of_script = |name: String| async move {
+        match go_on(shared, &name).await {
             Ok(()) => tracing::info!(job_id = name, "a submitted script goes on"),
             Err(error) => {
                 tracing::error!(job_id = name, %error, "a submitted script does not go on");
                 shared.jobs.set_aside(&name, &error.to_string());
             }
         }
-    }
+    };
+    join_all(names.into_iter().map(of_script)).await;
 }
 
 /// Returns the names under which scripts are kept.
@@ -125,14 +147,30 @@ pub(super) async fn names(store: &Arc<dyn ObjectStore>) -> Result<Vec<String>> {
     Ok(files.iter().filter_map(|file| name(&file.location)).collect())
 }
 
-async fn go_on(shared: &Arc<Shared>, name: &str) -> Result<()> {
+/// Returns the id of a submission and the request by which it goes on; `None` where it has ended by now.
+async fn read(shared: &Shared, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
     let found = json::read::<Submitted>(&*shared.node.files, &path(name)).await?;
-    // It may have ended by now.
-    let Some((submitted, _)) = found else { return Ok(()) };
+    let Some((submitted, _)) = found else { return Ok(None) };
     let request = submitted.request_to_go_on(shared, name).await?;
+    Ok(Some((submitted.id, request)))
+}
+
+async fn go_on(shared: &Arc<Shared>, name: &str) -> Result<()> {
+    let clock = &shared.node.clock;
+    let deadline = clock.instant() + FILES_TIMEOUT;
+    let found = loop {
+        match read(shared, name).await {
+            Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
+                tracing::info!(job_id = name, %error, "a submitted script waits for its files");
+                clock.sleep(FILES_INTERVAL).await;
+            }
+            found => break found?,
+        }
+    };
+    let Some((id, request)) = found else { return Ok(()) };
     // Whoever looks after the script reads what becomes of it in the list of jobs.
     let (events, mut unread) = mpsc::channel(1);
-    tokio::spawn(script::execute(Arc::clone(shared), request, Some(submitted.id), events));
+    tokio::spawn(script::execute(Arc::clone(shared), request, Some(id), events));
     while let Some(event) = unread.recv().await {
         if let Ok(event) = event
             && let Some(rainstorm_proto::client::execute_event::Event::Failed(failed)) = event.event
