@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_engine::Result;
+use rainstorm_engine::{ErrorKind, Result};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
@@ -44,10 +44,16 @@ impl Leading {
         takes_up: bool,
     ) -> Result<Self> {
         let current = watch::Sender::new(None);
-        let led = files.lead().borrow().own_term;
+        let mut led = files.lead().borrow().own_term;
         if let Some(term) = led {
-            current.send_replace(Some(open(&context, term, takes_up).await?));
-            gossip.leads(term);
+            match open(&context, term, takes_up).await {
+                // The catalog may lie on nodes that come once this one serves.
+                Err(error) if takes_up && error.kind() == ErrorKind::Retry => led = None,
+                opened => {
+                    current.send_replace(Some(opened?));
+                    gossip.leads(term);
+                }
+            }
         }
         let follow = follow(files.clone(), context.clone(), gossip, takes_up, current.clone(), led);
         let tasks = vec![tokio::spawn(follow), tokio::spawn(tend(files.clone(), context))];

@@ -152,3 +152,45 @@ async fn nothing_is_done_about_the_silence_of_a_node_under_maintenance() {
     assert_eq!(run(here, &["maintenance", "two", "0"]).await.code, Some(0));
     while !job().await.contains("started again") {}
 }
+
+#[tokio::test]
+async fn a_master_that_starts_first_waits_for_the_nodes_that_hold_its_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let (master, address) = serving(here, &["master", "--listen", "127.0.0.1:0"]).await;
+    let workers = async || {
+        let mut workers = Vec::new();
+        for data in ["1", "2", "3", "4", "5", "6"] {
+            workers.push(serving(here, &["worker", "--join", &address, "--data", data]).await.0);
+        }
+        workers
+    };
+    let nodes = workers().await;
+    let run_all = async |jobs: usize| loop {
+        let listed = run(here, &["jobs", "--format", "csv"]).await.stdout;
+        assert!(!listed.contains("submitted"), "{listed}");
+        if listed.matches(",running,").count() == jobs {
+            break;
+        }
+    };
+    // Too long for the masters' log: each lies on three nodes of the seven.
+    let long = "x".repeat(80_000);
+    std::fs::write(here.join("job.sql"), format!("-- {long}\n{SPREAD}")).unwrap();
+    for name in ["a", "b", "c"] {
+        let submitted =
+            run(here, &["submit", "job.sql", "--name", name, "--parallelism", "1"]).await;
+        assert_eq!(submitted.code, Some(0), "{}", submitted.stderr);
+    }
+    run(
+        here,
+        &["sql", "--master", &address, "-c", &format!("CREATE VIEW v AS SELECT '{long}' AS x")],
+    )
+    .await;
+    run_all(3).await;
+    for mut node in [master].into_iter().chain(nodes) {
+        node.kill().await.unwrap();
+    }
+    let _master = serving(here, &["master", "--listen", &address]).await;
+    let _workers = workers().await;
+    run_all(3).await;
+}
