@@ -76,9 +76,10 @@ impl Pending {
             })
             .collect();
         let mut sinks: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let mut state = Vec::new();
+        let (mut state, mut reserved) = (Vec::new(), Vec::new());
         for snapshot in std::mem::take(&mut self.snapshots).into_values() {
             state.extend(snapshot.state);
+            reserved.extend(snapshot.reserved);
             for (source, splits) in snapshot.splits {
                 if let Some(known) = sources.get_mut(&OperatorKey(source)) {
                     known.splits.extend(splits);
@@ -107,6 +108,7 @@ impl Pending {
                 .map(|(id, name)| (OperatorKey(id), name.to_owned()))
                 .collect(),
             state,
+            reserved,
             sources,
             sinks,
             tables: restore::tables(graph)

@@ -87,8 +87,12 @@ pub struct Manifest {
     pub key_groups: u16,
     /// The operators that keep state, with what they do.
     pub operators: BTreeMap<OperatorKey, String>,
-    /// Where their state is: files of all workers, each indexed by operator and key group.
+    /// Where their state is: files of all workers, each indexed by operator and key group. Deltas are in
+    /// their order, and most are shared with checkpoints before.
     pub state: Vec<StatePlace>,
+    /// What the paths of files begin with that workers are merging for a later checkpoint: they are no garbage.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reserved: Vec<String>,
     /// Each source's splits, finished ones too.
     pub sources: BTreeMap<OperatorKey, SourceState>,
     /// What each sink made ready for it.
@@ -158,7 +162,7 @@ pub struct SourceState {
     pub splits: Vec<SplitState>,
 }
 
-/// Where a worker's state of one checkpoint is.
+/// Where a part of a worker's state is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StatePlace {
@@ -263,6 +267,7 @@ mod tests {
             ancestors: vec![Ancestor { generation: 2, epoch: 1 }],
             key_groups: 256,
             operators: [(key(u64::MAX), "GroupAggregate".to_owned())].into(),
+            reserved: Vec::new(),
             state: vec![inline, file],
             sources: [(key(7), SourceState { table: "t".into(), splits: vec![split] })].into(),
             sinks: [(key(9), vec!["{}".to_owned()])].into(),

@@ -176,8 +176,10 @@ pub struct Trigger {
 /// What one worker hands in for a checkpoint, on behalf of all its tasks of the job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WorkerSnapshot {
-    /// Where the state is, if there is any.
-    pub state: Option<StatePlace>,
+    /// Where the state is, deltas in their order.
+    pub state: Vec<StatePlace>,
+    /// What the paths of files begin with that it is writing for a later checkpoint.
+    pub reserved: Option<String>,
     /// By source: all its splits, finished ones too.
     pub splits: BTreeMap<OperatorId, Vec<SplitState>>,
     /// By sink: what its writers made ready and the worker does not know to be committed, each with the

@@ -14,7 +14,7 @@
 mod checkpoint;
 pub(crate) mod json;
 #[cfg(test)]
-mod lossy_store;
+pub(crate) mod lossy_store;
 mod manager;
 mod manifest;
 mod message;

@@ -227,6 +227,7 @@ mod tests {
             ancestors: vec![],
             key_groups: 256,
             operators: operators.iter().map(|(id, name)| (key(id), (*name).into())).collect(),
+            reserved: Vec::new(),
             state: vec![],
             sources: sources.iter().map(source).collect(),
             sinks: BTreeMap::new(),

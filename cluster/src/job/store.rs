@@ -316,10 +316,14 @@ impl CheckpointStore {
     pub async fn collect_garbage(&self, head: &Head) -> Result<usize> {
         let mut reached: BTreeSet<_> =
             head.attempt.iter().map(|it| self.attempt_path(it)).collect();
+        let mut reserved = Vec::new();
         for checkpoint in head.checkpoints.iter().chain(&head.savepoints) {
             reached.insert(self.manifest_path(checkpoint));
             let manifest = self.manifest(checkpoint).await?;
-            reached.extend(manifest.files().map(Path::from));
+            reached.extend(manifest.files().flat_map(Path::parse));
+            if head.checkpoints.contains(checkpoint) {
+                reserved.extend(manifest.reserved);
+            }
         }
         let mut deleted = 0;
         for part in ["manifests", "state", "attempts"] {
@@ -328,7 +332,8 @@ impl CheckpointStore {
             let listed = self.store.list(Some(&directory));
             let files: Vec<_> = listed.try_collect().await.map_err(failed)?;
             for path in files.into_iter().map(|file| file.location) {
-                if reached.contains(&path) || !is_settled(&path, head) {
+                let is_reserved = reserved.iter().any(|prefix| path.as_ref().starts_with(prefix));
+                if reached.contains(&path) || is_reserved || !is_settled(&path, head) {
                     continue;
                 }
                 match self.store.delete(&path).await {

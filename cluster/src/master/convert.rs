@@ -78,11 +78,12 @@ pub(super) fn task_from_wire(task: wire::TaskId) -> TaskId {
 }
 
 fn snapshot(report: SnapshotReport) -> Result<WorkerSnapshot, Status> {
-    let state = report.state.map(state_from_wire).transpose()?;
+    let state = report.state.into_iter().map(state_from_wire).collect::<Result<_, _>>()?;
     let sources = report.sources.into_iter();
     let sinks = report.sinks.into_iter();
     Ok(WorkerSnapshot {
         state,
+        reserved: report.reserved,
         splits: sources
             .map(|source| {
                 let splits = source.splits.into_iter().map(split_from_wire).collect();

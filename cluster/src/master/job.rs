@@ -7,7 +7,7 @@ use rainstorm_engine::state::Counts;
 use rainstorm_engine::time::TimestampMs;
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_proto::client;
-use rainstorm_proto::master::Progress;
+use rainstorm_proto::master::{Progress, SnapshotReport};
 use rainstorm_proto::monitor::TaskMeasures;
 use rainstorm_proto::worker as wire;
 use tokio::sync::{mpsc, watch};
@@ -249,10 +249,11 @@ impl Job {
         self.checkpoint(epoch, |checkpoint| checkpoint.state_bytes = state_bytes);
     }
 
-    /// Notes how long a worker's tasks waited for the barriers of a checkpoint.
-    pub(super) fn checkpoint_aligned(&self, epoch: u64, alignment_ms: u64) {
-        self.checkpoint(epoch, |checkpoint| {
-            checkpoint.alignment_ms = checkpoint.alignment_ms.max(alignment_ms);
+    /// Notes how long a worker's tasks waited for the barriers of a checkpoint, and what they wrote.
+    pub(super) fn checkpoint_reported(&self, report: &SnapshotReport) {
+        self.checkpoint(report.epoch, |checkpoint| {
+            checkpoint.alignment_ms = checkpoint.alignment_ms.max(report.alignment_ms);
+            checkpoint.written_bytes += report.written_bytes;
         });
     }
 

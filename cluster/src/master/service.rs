@@ -73,7 +73,7 @@ impl MasterService for WorkerFacing {
         }
         job.measured(request.tasks);
         if let Some(Report::Snapshot(snapshot)) = &request.report {
-            job.checkpoint_aligned(snapshot.epoch, snapshot.alignment_ms);
+            job.checkpoint_reported(snapshot);
         }
         if let Some(message) = convert::report(request.report)? {
             job.send(Message::Worker(worker, id.0, id.1, message));

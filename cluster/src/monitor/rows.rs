@@ -159,6 +159,7 @@ pub(super) fn checkpoints(jobs: &[Job]) -> Rows {
         .count("duration_ms", |(_, it)| it.duration_ms)
         .count("alignment_ms", |(_, it)| it.alignment_ms)
         .count("state_bytes", |(_, it)| it.state_bytes)
+        .count("written_bytes", |(_, it)| it.written_bytes)
         .optional_text("error", |(_, it)| unless_empty(&it.error))
         .finish()
 }

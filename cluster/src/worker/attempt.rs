@@ -12,6 +12,7 @@ use object_store::path::Path;
 use rainstorm_engine::Error;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::state::StateTables;
 use rainstorm_engine::task::{
     self, ChannelId, Sender, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics,
 };
@@ -24,7 +25,7 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::Instrument as _;
 
-use super::deploy::{Deployment, Outgoing};
+use super::deploy::{Deployment, Download, Outgoing, give_state};
 use super::results::Item;
 use super::{AttemptId, Shared, identity, progress, reporter, span};
 use crate::exchange::{Encoder, send_channel};
@@ -68,7 +69,7 @@ pub(super) struct Attempt {
 
 /// What is handed out once.
 struct Parts {
-    tasks: Vec<Task>,
+    tasks: Vec<(Task, Download)>,
     outgoing: Vec<Outgoing>,
     incoming: HashMap<ChannelId, Sender>,
     results: Option<mpsc::Receiver<Item>>,
@@ -213,7 +214,7 @@ impl Attempt {
             }
             (std::mem::take(&mut parts.tasks), std::mem::take(&mut parts.outgoing))
         };
-        let aborts = tasks.into_iter().map(|task| self.spawn_task(task)).collect();
+        let aborts = tasks.into_iter().map(|(task, state)| self.spawn_task(task, state)).collect();
         self.parts().aborts = aborts;
         self.tasks.close();
         for channel in outgoing {
@@ -221,10 +222,12 @@ impl Attempt {
         }
     }
 
-    fn spawn_task(&self, task: Task) -> AbortHandle {
+    fn spawn_task(&self, task: Task, state: Download) -> AbortHandle {
         let (id, news) = (task.id, self.news.clone());
         let span = span::of_task(&self.id, self.graph.stage(id.stage), id.subtask);
-        let run = self.tasks.track_future(run_task(id, task, news).instrument(span));
+        let state = self.stop.clone().run_until_cancelled_owned(state);
+        let state = state.map(|state| state.unwrap_or(Err(Error::Cancelled)));
+        let run = self.tasks.track_future(run_task(task, state, news).instrument(span));
         self.shared.compute.spawn(run).abort_handle()
     }
 
@@ -320,7 +323,12 @@ impl Attempt {
 }
 
 /// Runs a task and passes on what it says. A panic is its failure and nobody else's.
-async fn run_task(id: TaskId, task: Task, news: mpsc::UnboundedSender<News>) {
+async fn run_task(
+    mut task: Task,
+    state: impl Future<Output = Result<Arc<StateTables>, Error>>,
+    news: mpsc::UnboundedSender<News>,
+) {
+    let id = task.id;
     tracing::debug!("task starts");
     let (sender, mut events) = mpsc::unbounded_channel();
     let forward = async {
@@ -332,7 +340,13 @@ async fn run_task(id: TaskId, task: Task, news: mpsc::UnboundedSender<News>) {
             let _ = news.send(News::Task(id, event));
         }
     };
-    let (ran, ()) = tokio::join!(AssertUnwindSafe(task::run(task, sender)).catch_unwind(), forward);
+    let run = async move {
+        match state.await.map(|tables| give_state(&mut task, &tables)) {
+            Ok(()) => task::run(task, sender).await,
+            Err(error) => drop(sender.send(TaskEvent::Failed(error))),
+        }
+    };
+    let (ran, ()) = tokio::join!(AssertUnwindSafe(run).catch_unwind(), forward);
     if let Err(panic) = ran {
         let error = Error::of_panic("a task", &*panic);
         let _ = news.send(News::Task(id, TaskEvent::Failed(error)));

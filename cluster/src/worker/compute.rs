@@ -30,17 +30,11 @@ impl Compute {
     }
 
     /// Runs a task.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        self.handle.spawn(task)
-    }
-
-    /// Runs work that does not belong to a task, beside them.
-    pub(super) async fn run<T: Send + 'static>(
+    pub(super) fn spawn<T: Send + 'static>(
         &self,
-        work: impl FnOnce() -> Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let done = self.handle.spawn_blocking(work).await;
-        done.map_err(|error| Error::Internal(format!("background work stopped: {error}")))?
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.handle.spawn(task)
     }
 }
 

@@ -3,25 +3,25 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use futures::future::try_join_all;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
 use object_store::path::Path;
 use rainstorm_engine::connector::{Split, SplitState};
 use rainstorm_engine::graph::{JobGraph, SinkTarget};
 use rainstorm_engine::hash::key_groups_of;
 use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::state::StateTable;
-use rainstorm_engine::state::file::{self, Selection};
+use rainstorm_engine::state::StateTables;
+use rainstorm_engine::state::file::Selection;
 use rainstorm_engine::task::{
     ChannelId, Receiver, RemoteEnd, Sender, Task, TaskCommand, TaskId, TaskMetrics, share_splits,
     wire,
 };
-use rainstorm_engine::{Error, JobId, OperatorId, Result};
+use rainstorm_engine::{Error, JobId, Result};
 use rainstorm_proto::worker as proto;
-use rainstorm_proto::worker::state_reference::Location;
 use tokio::sync::mpsc;
 
 use super::results::{ResultQueue, ResultSink};
-use super::{AttemptId, WorkerConfig, identity};
+use super::{AttemptId, WorkerConfig, identity, state_files};
 use crate::codec::decode_graph;
 use crate::exchange::Peer;
 
@@ -30,7 +30,7 @@ pub(super) struct Deployment {
     pub(super) id: AttemptId,
     pub(super) leader_epoch: u64,
     pub(super) graph: Arc<JobGraph>,
-    pub(super) tasks: Vec<Task>,
+    pub(super) tasks: Vec<(Task, Download)>,
     pub(super) commands: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
     pub(super) metrics: BTreeMap<TaskId, Arc<TaskMetrics>>,
     pub(super) memory: Arc<MemoryBudget>,
@@ -53,9 +53,8 @@ pub(super) struct Outgoing {
 /// Builds what a request places on this worker.
 ///
 /// # Errors
-/// `Invalid` where the request does not hold together; `Storage` or `Restore` where the state to
-/// start from cannot be read.
-pub(super) async fn build(
+/// `Invalid` where the request does not hold together.
+pub(super) fn build(
     id: AttemptId,
     request: proto::DeployRequest,
     config: &WorkerConfig,
@@ -63,7 +62,7 @@ pub(super) async fn build(
     let graph = request.graph.as_ref().ok_or_else(|| invalid("no graph"))?;
     let graph = Arc::new(decode_graph(graph, &config.functions)?);
     let placement = Placement::new(&graph, &request, &config.id)?;
-    let mut state = State::read(&graph, &placement, &request.state, config).await?;
+    let state = download(&graph, &placement, request.state, config);
     let memory = Arc::new(MemoryBudget::new(graph.settings.memory_budget_bytes));
     let splits = splits_by_task(&request.splits);
     let mut splits = share_splits(&graph, splits, &config.connectors, &memory)?;
@@ -100,7 +99,7 @@ pub(super) async fn build(
             inputs: channels.inputs,
             outputs: channels.outputs,
             splits: splits.remove(&task).unwrap_or_default(),
-            state: state.take(&graph, task),
+            state: BTreeMap::new(),
             commands: receiver,
             connectors: config.connectors.clone(),
             client: results.sink(&graph, task),
@@ -114,7 +113,7 @@ pub(super) async fn build(
         id,
         leader_epoch: request.attempt.map_or(0, |attempt| attempt.leader_epoch),
         graph,
-        tasks,
+        tasks: tasks.into_iter().zip(std::iter::repeat(state)).collect(),
         commands,
         metrics,
         memory,
@@ -194,56 +193,37 @@ fn splits_by_task(splits: &[proto::TaskSplits]) -> BTreeMap<TaskId, Vec<SplitSta
         .collect()
 }
 
-/// The state to start from.
-struct State {
-    tables: BTreeMap<OperatorId, Vec<StateTable>>,
-}
+/// The state that the tasks here start from. They fetch it together once they are started, so that no deadline of
+/// a command bounds it.
+pub(super) type Download = Shared<BoxFuture<'static, Result<Arc<StateTables>>>>;
 
-impl State {
-    /// Reads from all files of a checkpoint what the tasks that are placed here need.
-    async fn read(
-        graph: &JobGraph,
-        placement: &Placement,
-        references: &[proto::StateReference],
-        config: &WorkerConfig,
-    ) -> Result<Self> {
-        let mut selection = Selection::default();
-        for task in placement.tasks_here() {
-            let Some(stage) = graph.stages.get(task.stage.index()) else { continue };
-            let groups = key_groups_of(task.subtask, stage.parallelism, graph.settings.key_groups);
-            for operator in &stage.chain {
-                selection.add(operator.id, groups.clone());
-            }
-        }
-        let files = references.iter().map(|reference| read_file(reference, &selection, config));
-        let mut tables: BTreeMap<OperatorId, Vec<StateTable>> = BTreeMap::new();
-        for (operator, table) in try_join_all(files).await?.into_iter().flatten() {
-            tables.entry(operator).or_default().push(table);
-        }
-        Ok(Self { tables })
-    }
-
-    /// Returns the tables of a task's operators. They may hold rows of other subtasks, which
-    /// reading leaves out.
-    fn take(&mut self, graph: &JobGraph, task: TaskId) -> BTreeMap<OperatorId, Vec<StateTable>> {
-        let operators = graph.stage(task.stage).chain.iter().map(|operator| operator.id);
-        operators.filter_map(|id| Some((id, self.tables.get(&id)?.clone()))).collect()
-    }
-}
-
-async fn read_file(
-    reference: &proto::StateReference,
-    selection: &Selection,
+fn download(
+    graph: &JobGraph,
+    placement: &Placement,
+    references: Vec<proto::StateReference>,
     config: &WorkerConfig,
-) -> Result<Vec<(OperatorId, StateTable)>> {
-    match &reference.location {
-        Some(Location::Inline(bytes)) => file::decode("inline state", bytes, selection),
-        Some(Location::Path(path)) => {
-            let path =
-                Path::parse(path).map_err(|error| invalid(&format!("state file: {error}")))?;
-            file::read(config.state.as_ref(), &path, reference.size_bytes, selection).await
+) -> Download {
+    let mut selection = Selection::default();
+    for task in placement.tasks_here() {
+        let Some(stage) = graph.stages.get(task.stage.index()) else { continue };
+        let groups = key_groups_of(task.subtask, stage.parallelism, graph.settings.key_groups);
+        for operator in &stage.chain {
+            selection.add(operator.id, groups.clone());
         }
-        None => Err(invalid("state without a place")),
+    }
+    let store = Arc::clone(&config.state);
+    async move { state_files::restore(&*store, &references, &selection).await.map(Arc::new) }
+        .boxed()
+        .shared()
+}
+
+/// Gives a task the tables of its operators. They may hold rows of other subtasks, which reading leaves out.
+pub(super) fn give_state(task: &mut Task, tables: &StateTables) {
+    let chain = &task.graph.stage(task.id.stage).chain;
+    for (operator, table) in tables {
+        if chain.iter().any(|node| node.id == *operator) {
+            task.state.entry(*operator).or_default().push(table.clone());
+        }
     }
 }
 

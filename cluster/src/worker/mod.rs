@@ -5,15 +5,17 @@
 //! must not look like a dead node. In the order in which an attempt of a job meets them:
 //!
 //! - `service`: takes the master's commands, refuses those of older attempts
-//! - `deploy`: builds tasks and channels, fetches the state to start from
+//! - `deploy`: builds tasks and channels
 //! - `attempt`: what of one attempt is here, and how it is started and stopped
 //! - `results`: hands the rows of a query to whoever runs it
 //! - `reporter`: turns what tasks say into reports to the master
 //! - `snapshots`: gathers the snapshots of all tasks into one per checkpoint, `stored` writes it
+//! - `delta_chain`: what checkpoints share of their state; `state_files`: how it is written and read
 //! - `link`: the way to the master, for reports
 
 mod attempt;
 mod compute;
+mod delta_chain;
 mod deploy;
 mod identity;
 mod link;
@@ -23,6 +25,7 @@ mod results;
 mod service;
 mod snapshots;
 mod span;
+mod state_files;
 mod stored;
 #[cfg(test)]
 mod tests;

@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use super::attempt::{Attempt, Client, News};
+use super::delta_chain::DeltaChain;
 use super::results::Item;
 use super::snapshots::Snapshots;
 use super::{Shared, Worker, identity, progress, stored};
@@ -38,12 +39,15 @@ pub(super) struct Reporter {
     failure: Failure,
     /// The checkpoint whose state is being written. Other reports do not wait for it.
     storing: Option<Storing>,
+    /// Lent to that meanwhile.
+    chain: DeltaChain,
     /// The reports that stay true, which a new leader has to hear as well: at most two for each task.
     lasting: Vec<Report>,
 }
 
 /// State that is being written, and the report of it.
-type Storing = AbortOnDropHandle<Result<SnapshotReport>>;
+type Storing = AbortOnDropHandle<Stored>;
+type Stored = Result<(SnapshotReport, DeltaChain)>;
 
 /// Why the attempt has failed here.
 enum Failure {
@@ -79,6 +83,7 @@ impl Reporter {
             running,
             failure: Failure::None,
             storing: None,
+            chain: DeltaChain::default(),
             lasting: Vec::new(),
         }
     }
@@ -218,17 +223,23 @@ impl Reporter {
             && let Some((epoch, gathered)) = self.snapshots.next_complete()
         {
             let (attempt, shared) = (Arc::clone(&self.attempt), Arc::clone(&self.shared));
-            let stored = tokio::spawn(stored::report(attempt, shared, epoch, gathered));
+            let mut chain = std::mem::take(&mut self.chain);
+            let stored = self.shared.compute.spawn(async move {
+                Ok((stored::report(&attempt, &shared, &mut chain, epoch, gathered).await?, chain))
+            });
             self.storing = Some(AbortOnDropHandle::new(stored));
         }
     }
 
     /// Reports a checkpoint that is stored, unless the attempt has failed meanwhile.
-    async fn report_stored(&mut self, stored: Result<SnapshotReport>) -> Result<(), Over> {
+    async fn report_stored(&mut self, stored: Stored) -> Result<(), Over> {
         self.storing = None;
         match stored {
             _ if !matches!(self.failure, Failure::None) => {}
-            Ok(report) => self.send_or_fail(Report::Snapshot(report)).await?,
+            Ok((report, chain)) => {
+                self.chain = chain;
+                self.send_or_fail(Report::Snapshot(report)).await?;
+            }
             Err(error) => self.fail(None, error).await?,
         }
         self.store_next();
@@ -297,7 +308,7 @@ fn is_final(status: &Status) -> bool {
 }
 
 /// Returns what came of storing, if that is under way.
-async fn finished(storing: &mut Option<Storing>) -> Result<SnapshotReport> {
+async fn finished(storing: &mut Option<Storing>) -> Stored {
     match storing {
         Some(storing) => storing.await.unwrap_or_else(|error| {
             Err(Error::Internal(format!("the state of a checkpoint is not written: {error}")))

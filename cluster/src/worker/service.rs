@@ -40,7 +40,7 @@ impl worker_server::Worker for Worker {
         if let Some(older) = begin.older {
             older.stop().await;
         }
-        match deploy::build(id.clone(), request, &self.shared.config).await {
+        match deploy::build(id.clone(), request, &self.shared.config) {
             Ok(deployment) => {
                 let attempt = Arc::new(Attempt::new(deployment, Arc::clone(&self.shared)));
                 self.deployed(attempt)?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rainstorm_engine::connector::{Committable, SplitState};
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::memory::Hold;
-use rainstorm_engine::state::{Counts, StateTable, TaskSnapshot};
+use rainstorm_engine::state::{Counts, StateKind, StateTables, TaskSnapshot};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Epoch, OperatorId};
 
@@ -17,7 +17,9 @@ use crate::job::Trigger;
 /// What the tasks here keep at one checkpoint.
 #[derive(Debug, Default)]
 pub(super) struct Gathered {
-    pub(super) tables: Vec<(OperatorId, StateTable)>,
+    pub(super) tables: StateTables,
+    /// What the operators hold, in bytes.
+    pub(super) held_bytes: usize,
     pub(super) splits: BTreeMap<OperatorId, Vec<SplitState>>,
     pub(super) committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
     /// Keep the tables in the books of memory.
@@ -26,6 +28,15 @@ pub(super) struct Gathered {
     pub(super) counts: Counts,
     /// The longest time that a task waited for all its barriers.
     pub(super) alignment: Duration,
+}
+
+impl Gathered {
+    fn take_deltas(&mut self, snapshot: &mut TaskSnapshot) {
+        for (operator, tables) in &mut snapshot.operators {
+            let deltas = tables.extract_if(.., |table| table.kind != StateKind::Full);
+            self.tables.extend(deltas.map(|table| (*operator, table)));
+        }
+    }
 }
 
 /// The snapshots that have come and are not reported yet.
@@ -140,12 +151,17 @@ impl Pending {
     /// Hands in what belongs to a checkpoint, and returns what the task had counted by then.
     fn give(&mut self, epoch: Epoch, gathered: &mut Gathered) -> Option<Counts> {
         let taken = self.taken.remove(&epoch);
-        self.taken.retain(|other, _| *other > epoch);
-        if taken.is_none() {
+        // Deltas build on those of checkpoints that never became complete.
+        for (_, mut skipped) in self.taken.extract_if(..epoch, |_, _| true) {
+            gathered.take_deltas(&mut skipped);
+        }
+        if let (None, Some(finished)) = (&taken, &mut self.finished) {
+            gathered.take_deltas(finished);
             self.committables.extend(self.last.drain(..).map(|made| (epoch, made)));
         }
         let snapshot = taken.or_else(|| self.finished.clone())?;
         gathered.holds.extend(snapshot.holds);
+        gathered.held_bytes += snapshot.held_bytes;
         gathered.alignment = gathered.alignment.max(snapshot.alignment);
         let tables = snapshot.operators.into_iter();
         gathered.tables.extend(
@@ -286,5 +302,30 @@ mod tests {
         pass(&mut snapshots, 1, 2, "b2");
         check(&mut snapshots, Some((2, &["a1", "a2", "b2"])));
         check(&mut snapshots, None);
+    }
+
+    #[test]
+    fn each_delta_is_handed_in_once_also_that_of_a_skipped_checkpoint() {
+        let snapshot = |name: &str| {
+            let table = |kind| rainstorm_engine::state::StateTable {
+                name: name.into(),
+                version: 1,
+                kind,
+                rows: arrow::array::RecordBatch::new_empty(Arc::new(
+                    arrow::datatypes::Schema::empty(),
+                )),
+                key_groups: None,
+            };
+            let tables = vec![table(StateKind::Delta { subtask: 0 }), table(StateKind::Full)];
+            TaskSnapshot { operators: BTreeMap::from([(SINK, tables)]), ..TaskSnapshot::default() }
+        };
+        let mut snapshots = two_tasks();
+        snapshots.snapshot(task(0), Epoch(1), snapshot("skipped"), Vec::new());
+        snapshots.finished(task(0), snapshot("last"), Vec::new());
+        for (epoch, expected) in [(2, &["skipped", "last", "last"][..]), (3, &["last"])] {
+            pass(&mut snapshots, 1, epoch, "b");
+            let tables = snapshots.next_complete().unwrap().1.tables;
+            assert_eq!(tables.iter().map(|(_, table)| &table.name).collect::<Vec<_>>(), expected);
+        }
     }
 }

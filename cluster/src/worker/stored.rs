@@ -2,45 +2,47 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use object_store::path::Path;
-use object_store::{ObjectStoreExt, PutPayload};
 use rainstorm_engine::connector::SplitState;
-use rainstorm_engine::memory::Hold;
-use rainstorm_engine::state::{StateTable, file};
-use rainstorm_engine::{Epoch, Error, ErrorKind, OperatorId, Result};
+use rainstorm_engine::state::{StateKind, StateTables};
+use rainstorm_engine::{Epoch, ErrorKind, OperatorId, Result};
 use rainstorm_proto::master::{Committable, SinkCommittables, SnapshotReport, SourceSplits};
-use rainstorm_proto::worker::state_reference::Location;
 use rainstorm_proto::worker::{self as wire, StateReference};
 
 use super::attempt::Attempt;
+use super::delta_chain::DeltaChain;
 use super::reporter::failed_report;
 use super::snapshots::Gathered;
+use super::state_files::{PartWriter, parts};
 use super::{Shared, progress};
-
-/// Smaller state files travel inside the report, in bytes.
-const INLINE_BYTES: usize = 64 << 10;
 
 /// Stores what all tasks here keep at a checkpoint, and returns the report of it.
 ///
 /// # Errors
-/// Where the tasks cannot go on either, as the state does not fit the budget of memory.
+/// Where the next checkpoint would fail as well.
 pub(super) async fn report(
-    attempt: Arc<Attempt>,
-    shared: Arc<Shared>,
+    attempt: &Attempt,
+    shared: &Shared,
+    chain: &mut DeltaChain,
     epoch: Epoch,
     gathered: Gathered,
 ) -> Result<SnapshotReport> {
-    let Gathered { tables, splits, committables, holds, counts, alignment } = gathered;
-    let (state, failure) = match write(&attempt, &shared, epoch, tables, holds).await {
-        Ok(state) => (state, None),
+    let Gathered { tables, splits, committables, holds: _holds, held_bytes, counts, alignment } =
+        gathered;
+    let prefix = prefix_of(attempt, &shared.config.id, epoch);
+    let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
+    let (state, reserved, failure) = match write(chain, tables, &mut writer).await {
+        Ok(state) => (state, chain.compact(held_bytes, &writer), None),
         // Tasks can do without a checkpoint, and what sinks made ready belongs to the next one.
-        Err(error) if error.kind() == ErrorKind::Retry => (None, Some(failed_report(None, &error))),
+        Err(error) if error.kind() == ErrorKind::Retry => {
+            (Vec::new(), None, Some(failed_report(None, &error)))
+        }
         Err(error) => return Err(error),
     };
     Ok(SnapshotReport {
         epoch: epoch.0,
         state,
+        reserved,
+        written_bytes: writer.written_bytes,
         failure,
         sources: splits.into_iter().map(|(id, splits)| source_splits(id, splits)).collect(),
         sinks: committables
@@ -58,50 +60,25 @@ pub(super) async fn report(
     })
 }
 
-/// Writes the state of all tasks as one file. The tables go as soon as it is made of them.
+/// Writes the state of all tasks. Full tables have files of their own, which go with their checkpoint.
 async fn write(
-    attempt: &Attempt,
-    shared: &Shared,
-    epoch: Epoch,
-    tables: Vec<(OperatorId, StateTable)>,
-    holds: Vec<Arc<Hold>>,
-) -> Result<Option<StateReference>> {
-    if tables.is_empty() {
-        return Ok(None);
+    chain: &mut DeltaChain,
+    tables: StateTables,
+    writer: &mut PartWriter,
+) -> Result<Vec<StateReference>> {
+    let (full, deltas) = tables.into_iter().partition(|(_, table)| table.kind == StateKind::Full);
+    let mut state = chain.append(deltas, writer).await?;
+    for part in parts(full) {
+        state.push(writer.write(part, true).await?);
     }
-    let encode = move || {
-        let mut of_file = Vec::new();
-        let tables = tables.iter().map(|(id, table)| (*id, table));
-        let pieces = file::encode(tables, |bytes| {
-            of_file.extend(holds.first().map(|hold| hold.beside(bytes)).transpose()?);
-            Ok(())
-        })?;
-        let bytes = pieces.iter().map(Bytes::len).sum::<usize>();
-        Ok((pieces, bytes, of_file))
-    };
-    let (pieces, bytes, _holds) = shared.compute.run(encode).await?;
-    let size_bytes = bytes as u64;
-    if bytes < INLINE_BYTES {
-        let location = Some(Location::Inline(pieces.concat().into()));
-        return Ok(Some(StateReference { location, size_bytes }));
-    }
-    let path = path_of(attempt, &shared.config.id, epoch);
-    let payload = pieces.into_iter().collect::<PutPayload>();
-    shared
-        .config
-        .state
-        .put(&path, payload)
-        .await
-        .map_err(|error| Error::storage(format!("write state file {path}"), error))?;
-    let location = Some(Location::Path(path.to_string()));
-    Ok(Some(StateReference { location, size_bytes }))
+    Ok(state)
 }
 
-/// Returns where the state of a checkpoint is. The name is never used twice.
-fn path_of(attempt: &Attempt, worker: &str, epoch: Epoch) -> Path {
+/// Returns what the paths of a checkpoint's files begin with, and no others.
+fn prefix_of(attempt: &Attempt, worker: &str, epoch: Epoch) -> String {
     let id = attempt.id();
-    let name = format!("{}-{}-{epoch}-{worker}.state", id.generation, id.attempt);
-    attempt.state_directory().clone().join(name)
+    let name = format!("{}-{}-{epoch}-{worker}+", id.generation, id.attempt);
+    attempt.state_directory().clone().join(name).to_string()
 }
 
 fn source_splits(id: OperatorId, splits: Vec<SplitState>) -> SourceSplits {

@@ -431,7 +431,7 @@ async fn a_checkpoint_of_a_running_job_is_where_the_next_attempt_goes_on() {
     let refused = cluster.deploy(&graph, 0, &first, &[]).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition, "{refused:?}");
 
-    let state: Vec<_> = snapshots.iter().filter_map(|snapshot| snapshot.state.clone()).collect();
+    let state: Vec<_> = snapshots.iter().flat_map(|snapshot| snapshot.state.clone()).collect();
     let sources = snapshots.iter().flat_map(|snapshot| &snapshot.sources);
     let restored = deal(sources.flat_map(|source| source.splits.clone()));
     assert_ne!(restored, first, "rows had been read before the barrier");
@@ -506,12 +506,12 @@ async fn state_is_restored_exactly_at_another_parallelism() {
         epoch += 1;
         cluster.trigger(0, epoch).await;
         let snapshots = cluster.snapshots(0).await;
-        if snapshots.iter().all(|snapshot| snapshot.state.as_ref().is_some_and(is_file)) {
+        if snapshots.iter().all(|snapshot| snapshot.state.iter().any(is_file)) {
             break snapshots;
         }
     };
     cluster.cancel(0).await;
-    let state: Vec<_> = snapshots.iter().filter_map(|snapshot| snapshot.state.clone()).collect();
+    let state: Vec<_> = snapshots.iter().flat_map(|snapshot| snapshot.state.clone()).collect();
     let sources = snapshots.iter().flat_map(|snapshot| &snapshot.sources);
     let restored = deal(sources.flat_map(|source| source.splits.clone()));
 

@@ -51,7 +51,7 @@ impl ChangelogJoin {
             .with_equal_nulls(spec.equal_nulls);
         let kept = |side: usize| {
             let is_tracked = shape.roles[side].is_tracked();
-            Kept::new(&node.inputs[side], spec.inputs[side], is_tracked, context.state_ttl)
+            Kept::new(side, &node.inputs[side], spec.inputs[side], is_tracked, context.state_ttl)
         };
         Ok(Self {
             sides: [kept(0)?, kept(1)?],
@@ -145,6 +145,7 @@ impl ChangelogJoin {
         found: &mut [u32],
         out: &mut Output,
     ) -> Result<()> {
+        self.sides[1 - side].mark(&pairs.stored);
         if pairs.len() <= 2 * TARGET_BATCH_ROWS {
             self.settle_some(side, arrived, pairs, found, out)?;
         } else {
@@ -173,7 +174,7 @@ impl ChangelogJoin {
         let Kept { rows, partners, is_tracked, .. } = &mut self.sides[other];
         let decoded;
         let (table, counted) = match rows {
-            KeptRows::Appended(table) => (&*table, None),
+            KeptRows::Appended(appended) => (&appended.table, None),
             KeptRows::Counted(counted) => {
                 decoded = counted.decode(pairs)?;
                 (&decoded.0, Some((&**counted, decoded.1.as_slice())))
@@ -241,9 +242,13 @@ impl ChangelogJoin {
         self.sides[side].keep(&arrived.take(&rest)?, &vec![0; rest.len()], now)
     }
 
-    fn side(&self, number: usize) -> Side<'_> {
-        let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
-        Side { number, schema, keys, key_groups: self.key_groups }
+    /// Returns the rows of both sides, with what their state goes by.
+    fn kept(&mut self) -> impl Iterator<Item = (&mut Kept, Side<'_>)> {
+        let sides = [0, 1].map(|number| {
+            let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
+            Side { number, schema, keys, key_groups: self.key_groups }
+        });
+        self.sides.iter_mut().zip(sides)
     }
 }
 
@@ -391,22 +396,12 @@ impl Operator for ChangelogJoin {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        if self.has_ended == [true; 2] {
-            return Ok(());
-        }
-        for (number, side) in self.sides.iter().enumerate() {
-            side.write(self.side(number), writer)?;
-        }
-        Ok(())
+        let write = if self.has_ended == [true; 2] { Kept::write_nothing } else { Kept::write };
+        self.kept().try_for_each(|(kept, side)| write(kept, side, writer))
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        for number in 0..2 {
-            let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
-            let side = Side { number, schema, keys, key_groups: self.key_groups };
-            self.sides[number].read(side, state)?;
-        }
-        Ok(())
+        self.kept().try_for_each(|(kept, side)| kept.read(side, state))
     }
 
     fn memory_bytes(&self) -> usize {

@@ -15,8 +15,9 @@ use super::partial_groups::part;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
-use crate::hash::{hash_columns, key_group};
+use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
+use crate::state::keyed_table::KeyedTable;
 use crate::state::{PIECE_BYTES, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -44,7 +45,7 @@ pub(super) struct GroupAggregate {
     keys: Vec<usize>,
     input: ChangelogMode,
     schema: SchemaRef,
-    table: GroupTable,
+    table: KeyedTable,
     aggregates: Vec<Arc<Aggregate>>,
     columns: Vec<Box<dyn Column>>,
     groups: Groups,
@@ -92,16 +93,16 @@ impl GroupAggregate {
             .map(|(call, aggregate)| column(call, aggregate, input, spec.input))
             .collect::<Result<Vec<_>>>()?;
         let emits = spec.emit != Emit::Final;
-        let expires = emits && !keys.is_empty();
+        let ttl = context.state_ttl.filter(|_| emits && !keys.is_empty());
         let mut operator = Self {
             keys: spec.keys.clone(),
             input: spec.input,
             schema: Arc::clone(&node.output),
-            table: GroupTable::new(&keys)?,
+            table: KeyedTable::new("groups", VERSION, GroupTable::new(&keys)?, ttl),
             before: Before::new(columns.len()),
             aggregates,
             columns,
-            groups: Groups::new(context.state_ttl.filter(|_| expires)),
+            groups: Groups::default(),
             emit: spec.emit,
             emits,
             is_over: false,
@@ -230,13 +231,8 @@ impl GroupAggregate {
         for column in &mut self.columns {
             columns.extend(column.state(ids)?);
         }
-        let key_groups = if self.keys.is_empty() {
-            vec![0; ids.len()]
-        } else {
-            let group = |id: &u32| key_group(self.table.hash(*id), self.key_group_count);
-            ids.iter().map(group).collect()
-        };
-        writer.keyed("groups", VERSION, part(columns, ids.len())?, key_groups)
+        let key_groups = self.table.key_groups(ids, self.key_group_count);
+        self.table.save(ids, part(columns, ids.len())?, key_groups, writer)
     }
 
     fn restore_groups(&mut self, rows: &RecordBatch) -> Result<()> {
@@ -301,7 +297,8 @@ impl Operator for GroupAggregate {
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
         let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
         self.find(batch.num_rows(), &keys, hashes)?;
-        self.groups.use_at(&self.ids, now);
+        self.table.mark(&self.ids);
+        self.table.renew(&self.ids, now);
         if self.emit == Emit::First {
             return self.emit_new(out);
         }
@@ -332,20 +329,21 @@ impl Operator for GroupAggregate {
         Ok(watermark)
     }
 
-    fn processing_time(
-        &mut self,
-        now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        if self.groups.next_sweep().is_some_and(|sweep| sweep <= now) {
-            let expired = self.groups.sweep(&self.table.live_ids(), now);
+    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
+        if self.table.next_sweep().is_some_and(|sweep| sweep <= now) {
+            self.flush(out)?;
+            let expired = self.table.expired(now);
+            for id in &expired {
+                self.groups.rows[*id as usize] = 0;
+                self.groups.settle(*id, false);
+            }
             self.free(&expired);
         }
         Ok(None)
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {
-        self.groups.next_sweep()
+        self.table.next_sweep()
     }
 
     fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
@@ -394,19 +392,21 @@ impl Operator for GroupAggregate {
         if self.is_over {
             // Nothing comes that would change a group, and all were emitted.
             if !self.keys.is_empty() {
-                return Ok(());
+                return self.table.save_nothing(writer);
             }
+            self.table.mark(&[0]);
             self.columns.iter_mut().for_each(|column| column.free(&[0]));
         }
-        let ids = self.table.live_ids();
+        let ids = self.table.take_changes(writer)?;
         let pieces = (self.memory_bytes() / PIECE_BYTES).clamp(1, PIECES_MAX);
-        let piece_groups = ids.len().div_ceil(pieces).max(1);
+        let piece_groups = self.table.id_bound().div_ceil(pieces).max(1);
         ids.chunks(piece_groups).try_for_each(|ids| self.write_groups(ids, writer))
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        for rows in state.keyed("groups", VERSION)? {
+        for (times, rows) in self.table.saved(state)? {
             self.restore_groups(&rows)?;
+            self.table.restore_times(&self.ids, times.as_ref());
         }
         Ok(())
     }

@@ -108,7 +108,7 @@ pub trait Operator: Send {
     /// Tells whether no further row makes a difference to what it emits, from now on for ever.
     fn is_satisfied(&self) -> bool;
 
-    /// Writes its state. Called after a flush, at a barrier.
+    /// Writes its state, or what has changed of it since the last call. Called after a flush, at a barrier.
     ///
     /// # Errors
     /// `Compute` where an aggregate cannot give its state.

@@ -6,25 +6,24 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use arrow::datatypes::{DataType, Field, Int32Type, Schema, SchemaRef};
+use arrow::datatypes::{Int32Type, SchemaRef};
 
 use self::row_format::RowFormat;
 use super::OperatorContext;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::graph::SortKey;
-use crate::hash::{hash_columns, key_group};
+use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
+use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::{Pages, Place};
 use crate::state::ranked::{RankedRows, RowBytes};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{StateReader, StateWriter, with_column};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 const NAME: &str = "rows";
 const VERSION: u16 = 1;
 const COPIES: &str = "__copies";
-/// How often unused groups are looked for, as a part of the time after which they are dropped.
-const SWEEPS_PER_TTL: i64 = 4;
 
 /// How rows are divided into groups and ordered within them.
 pub(super) struct Order<'a> {
@@ -40,22 +39,14 @@ pub(super) struct OrderedGroups {
     keys: Vec<usize>,
     schema: SchemaRef,
     format: RowFormat,
-    table: GroupTable,
+    table: KeyedTable,
     groups: Pages<RankedRows>,
     /// What the groups hold beside `bytes` and themselves.
     groups_bytes: usize,
     bytes: RowBytes,
-    expiry: Option<Expiry>,
     key_group_count: u16,
     hashes: Vec<u64>,
     buffer: Vec<u8>,
-}
-
-/// When groups were used, for those that are dropped some time later.
-struct Expiry {
-    ttl_ms: i64,
-    used: Pages<TimestampMs>,
-    next_sweep: Option<TimestampMs>,
 }
 
 impl OrderedGroups {
@@ -77,15 +68,10 @@ impl OrderedGroups {
             keys: order.keys.to_vec(),
             schema: schema.clone(),
             format: RowFormat::new(order, schema)?,
-            table: GroupTable::new(&keys)?,
+            table: KeyedTable::new(NAME, VERSION, GroupTable::new(&keys)?, ttl),
             groups: Pages::default(),
             groups_bytes: 0,
             bytes: RowBytes::default(),
-            expiry: ttl.map(|ttl| Expiry {
-                ttl_ms: (ttl.as_millis() as i64).max(1),
-                used: Pages::default(),
-                next_sweep: None,
-            }),
             key_group_count: context.key_group_count,
             hashes: Vec::new(),
             buffer: Vec::new(),
@@ -94,7 +80,8 @@ impl OrderedGroups {
 
     /// Encodes the rows of a batch and returns the groups that they are of.
     pub(super) fn find(&mut self, rows: &RecordBatch, now: TimestampMs) -> Result<Vec<u32>> {
-        let ids = self.intern(rows, now)?;
+        let ids = self.intern(rows)?;
+        self.table.renew(&ids, now);
         self.format.encode(rows)?;
         Ok(ids)
     }
@@ -107,7 +94,8 @@ impl OrderedGroups {
         count: i64,
         now: TimestampMs,
     ) -> Result<Vec<u32>> {
-        let ids = self.intern(rows, now)?;
+        let ids = self.intern(rows)?;
+        self.table.renew(&ids, now);
         if !self.format.encode_order(rows)? {
             self.format.encode(rows)?;
             return Ok(ids);
@@ -128,19 +116,12 @@ impl OrderedGroups {
         Ok(found)
     }
 
-    fn intern(&mut self, rows: &RecordBatch, now: TimestampMs) -> Result<Vec<u32>> {
+    fn intern(&mut self, rows: &RecordBatch) -> Result<Vec<u32>> {
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| rows.column(*key).clone()).collect();
         let mut ids = Vec::new();
         hash_columns(&keys, &mut self.hashes)?;
         self.table.intern(rows.num_rows(), &keys, &self.hashes, &mut ids)?;
         self.groups.grow(self.table.id_bound(), RankedRows::default);
-        if let Some(expiry) = &mut self.expiry {
-            expiry.used.grow(self.table.id_bound(), || TimestampMs::MIN);
-            for id in &ids {
-                expiry.used[*id as usize] = now;
-            }
-            expiry.next_sweep.get_or_insert(now + (expiry.ttl_ms / SWEEPS_PER_TTL).max(1));
-        }
         Ok(ids)
     }
 
@@ -173,6 +154,7 @@ impl OrderedGroups {
 
     /// Adds so many copies of a row of the last batch to its group, or takes them away.
     pub(super) fn add(&mut self, id: u32, row: usize, copies: i32) {
+        self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
         self.groups_bytes -= group.memory_bytes();
         group.add(&mut self.bytes, self.format.row(row, &mut self.buffer), copies);
@@ -181,6 +163,7 @@ impl OrderedGroups {
 
     /// Takes away one copy of the last row of a group.
     pub(super) fn pop(&mut self, id: u32) {
+        self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
         self.groups_bytes -= group.memory_bytes();
         group.pop(&mut self.bytes);
@@ -208,26 +191,12 @@ impl OrderedGroups {
 
     /// Returns when to look for old groups.
     pub(super) fn next_sweep(&self) -> Option<TimestampMs> {
-        self.expiry.as_ref().and_then(|expiry| expiry.next_sweep)
+        self.table.next_sweep()
     }
 
     /// Drops groups that were not used for long, where it is time to look for them.
     pub(super) fn sweep(&mut self, now: TimestampMs) {
-        let live = self.table.live_ids();
-        let Some(expiry) = &mut self.expiry else { return };
-        expiry.used.grow(self.table.id_bound(), || TimestampMs::MIN);
-        let mut old = Vec::new();
-        for id in &live {
-            let used = &mut expiry.used[*id as usize];
-            if *used == TimestampMs::MIN {
-                // It was there before a restore.
-                *used = now;
-            } else if used.saturating_add(expiry.ttl_ms) <= now {
-                old.push(*id);
-            }
-        }
-        let is_left = live.len() > old.len();
-        expiry.next_sweep = is_left.then(|| now + (expiry.ttl_ms / SWEEPS_PER_TTL).max(1));
+        let old = self.table.expired(now);
         for id in &old {
             let group = std::mem::take(&mut self.groups[*id as usize]);
             self.bytes.forget(&group);
@@ -236,10 +205,15 @@ impl OrderedGroups {
         self.tidy(old.into_iter());
     }
 
-    /// Writes all rows with their copies.
-    pub(super) fn write(&self, writer: &mut StateWriter) -> Result<()> {
+    /// Takes a snapshot that has no rows.
+    pub(super) fn write_nothing(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.table.save_nothing(writer)
+    }
+
+    /// Writes the rows of groups that have changed, with their copies.
+    pub(super) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
         let (mut ids, mut places, mut copies) = (Vec::new(), Vec::new(), Vec::new());
-        let live = self.table.live_ids();
+        let live = self.table.take_changes(writer)?;
         // Without keys there is a group before the first row.
         let live = live.into_iter().filter(|id| (*id as usize) < self.groups.len());
         for id in live {
@@ -265,23 +239,16 @@ impl OrderedGroups {
         copies: Vec<i32>,
         writer: &mut StateWriter,
     ) -> Result<()> {
-        let mut columns = self.decode(ids, places)?.columns().to_vec();
-        columns.push(Arc::new(Int32Array::from(copies)));
-        let copies = Arc::new(Field::new(COPIES, DataType::Int32, false));
-        let fields = self.schema.fields().iter().cloned().chain([copies]).collect::<Vec<_>>();
-        let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
-            .map_err(|error| Error::compute("write ordered rows", error))?;
-        let group = |id: &u32| key_group(self.table.hash(*id), self.key_group_count);
-        let groups =
-            if self.keys.is_empty() { vec![0; ids.len()] } else { ids.iter().map(group).collect() };
-        writer.keyed(NAME, VERSION, rows, groups)
+        let rows =
+            with_column(self.decode(ids, places)?, COPIES, Arc::new(Int32Array::from(copies)))?;
+        self.table.save(ids, rows, self.table.key_groups(ids, self.key_group_count), writer)
     }
 
     /// Takes rows back; returns the groups that have some.
     pub(super) fn restore(&mut self, state: &StateReader) -> Result<Vec<u32>> {
         let misfit = |reason: String| Error::Restore { what: "ordered rows".to_owned(), reason };
         let mut groups = Vec::new();
-        for rows in state.keyed(NAME, VERSION)? {
+        for (times, rows) in self.table.saved(state)? {
             let columns = self.schema.fields().len();
             let copies = rows.columns().get(columns);
             let Some(copies) = copies.and_then(|copies| copies.as_primitive_opt::<Int32Type>())
@@ -291,15 +258,13 @@ impl OrderedGroups {
             let own = rows.columns()[..columns].to_vec();
             let own = RecordBatch::try_new(self.schema.clone(), own)
                 .map_err(|error| misfit(error.to_string()))?;
-            let ids = self.find(&own, TimestampMs::MIN)?;
+            let ids = self.intern(&own)?;
+            self.format.encode(&own)?;
+            self.table.restore_times(&ids, times.as_ref());
             for (row, id) in ids.iter().enumerate() {
                 self.add(*id, row, copies.value(row));
             }
             groups.extend(ids);
-        }
-        if let Some(expiry) = &mut self.expiry {
-            // When they were used is not known: it is noted with the first row to come.
-            expiry.next_sweep = None;
         }
         groups.sort_unstable();
         groups.dedup();
@@ -312,6 +277,5 @@ impl OrderedGroups {
             + self.groups.memory_bytes()
             + self.groups_bytes
             + self.bytes.memory_bytes()
-            + self.expiry.as_ref().map_or(0, |expiry| expiry.used.memory_bytes())
     }
 }

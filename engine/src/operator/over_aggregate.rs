@@ -297,7 +297,7 @@ impl Operator for OverAggregate {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        if self.is_over { Ok(()) } else { self.groups.write(writer) }
+        if self.is_over { self.groups.write_nothing(writer) } else { self.groups.write(writer) }
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {

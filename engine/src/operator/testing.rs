@@ -24,7 +24,7 @@ use crate::OperatorId;
 use crate::batch::Batch;
 use crate::graph::{AggregateCall, OperatorNode, OperatorSpec};
 use crate::hash::{hash_columns, key_group, key_groups_of};
-use crate::state::{StateReader, StateTable, StateWriter};
+use crate::state::{Merger, StateKind, StateReader, StateTable, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 
 const KEY_GROUPS: u16 = 16;
@@ -144,6 +144,8 @@ pub(crate) struct Harness {
     operator: Box<dyn Operator>,
     output: Output,
     now: TimestampMs,
+    /// The deltas of all its snapshots and the full tables of the last.
+    saved: Vec<StateTable>,
 }
 
 impl Harness {
@@ -185,7 +187,7 @@ impl Harness {
 
     fn built(node: OperatorNode, context: OperatorContext) -> Self {
         let operator = build(&node, &context).unwrap();
-        Self { node, context, operator, output: Output::default(), now: 0 }
+        Self { node, context, operator, output: Output::default(), now: 0, saved: Vec::new() }
     }
 
     /// Gives rows to port 0.
@@ -244,9 +246,22 @@ impl Harness {
     /// Flushes, as before a barrier, and returns the state.
     pub(crate) fn snapshot(&mut self) -> Vec<StateTable> {
         self.flush();
-        let mut writer = StateWriter::default();
+        let mut writer = StateWriter::new(self.context.subtask, None);
         self.operator.snapshot(&mut writer).unwrap();
-        writer.finish().0
+        self.saved.retain(|table| table.kind != StateKind::Full);
+        self.saved.extend(writer.finish().0);
+        let all = self.saved.iter().map(|table| (self.node.id, table.clone())).collect();
+        Merger::default().older(all).unwrap().into_iter().map(|(_, table)| table).collect()
+    }
+
+    /// Takes a snapshot and returns how many rows were written for it.
+    pub(crate) fn delta_rows(&mut self) -> usize {
+        let before = self.saved.len();
+        self.snapshot();
+        let deltas = self.saved[before..]
+            .iter()
+            .filter(|table| matches!(table.kind, StateKind::Delta { .. }));
+        deltas.map(|table| table.rows.num_rows()).sum()
     }
 
     /// Builds the operator anew at a parallelism, with the state of all subtasks before.
@@ -295,7 +310,7 @@ impl Harness {
     }
 }
 
-/// Gives changes to an operator in pieces, each with what follows it: 0 flushes, 1 restores the operator from
+/// Gives changes to an operator in pieces, each with what follows it: 0 takes a snapshot, 1 restores the operator from
 /// its state. Returns the rows that stand at the end, as lines of insertions; at no time is there less than
 /// none of a row.
 pub(crate) fn run_in_pieces(
@@ -317,7 +332,7 @@ pub(crate) fn run_in_pieces(
         let (now, later) = rest.split_at((*length).min(rest.len()));
         test.rows(&now.join("\n"));
         match then {
-            0 => test.flush(),
+            0 => drop(test.snapshot()),
             1 => {
                 let state = test.snapshot();
                 fold(test.lines());

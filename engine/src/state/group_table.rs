@@ -148,14 +148,17 @@ impl GroupTable {
         if self.converter.is_some() { self.hashes[id as usize] } else { 0 }
     }
 
-    /// Returns the ids in use, in order.
-    pub(crate) fn live_ids(&self) -> Vec<u32> {
-        if self.converter.is_none() {
-            return vec![0];
-        }
-        let mut ids: Vec<u32> = self.ids.iter().copied().collect();
-        ids.sort_unstable();
-        ids
+    /// Tells whether there are key columns.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.converter.is_some()
+    }
+
+    /// Tells whether an id is in use.
+    pub(crate) fn is_live(&self, id: u32) -> bool {
+        // Ids that are free have no bytes, as hardly any key does.
+        !self.has_keys()
+            || self.places[id as usize].length() > 0
+            || self.ids.find(self.hash(id), |other| *other == id).is_some()
     }
 
     /// Forgets a key; its id is given to another one later.
@@ -242,7 +245,7 @@ mod tests {
         assert_eq!(intern(&mut table, &words(&[Some(""), Some("b")])), [2, 3]);
         let keys = table.keys(&[3, 1]).unwrap();
         assert_eq!(&keys[0], &words(&[Some("b"), None])[0]);
-        assert_eq!(table.live_ids(), [0, 1, 2, 3]);
+        assert!((0..4).all(|id| table.is_live(id)));
     }
 
     #[test]
@@ -250,7 +253,7 @@ mod tests {
         let mut table = table(DataType::Utf8View);
         intern(&mut table, &words(&[Some("a"), Some("b")]));
         table.free(0);
-        assert_eq!(table.live_ids(), [1]);
+        assert!((0..table.id_bound() as u32).filter(|id| table.is_live(*id)).eq([1]));
         assert_eq!(intern(&mut table, &words(&[Some("b"), Some("c"), Some("a")])), [1, 0, 2]);
         assert_eq!(&table.keys(&[0]).unwrap()[0], &words(&[Some("c")])[0]);
     }

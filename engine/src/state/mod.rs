@@ -3,25 +3,35 @@
 //! An operator writes its state as named tables of Arrow rows. Keyed tables carry the key group
 //! of each row, so that a checkpoint can be read back by other subtasks than wrote it; lists do
 //! not, and are handed to every subtask, which takes what is its own.
+//!
+//! What a watermark bounds is written in full. What has no such bound is written as deltas: tombstones for the
+//! rows that have changed since the snapshot before, and then those that there are now.
 
 pub(crate) mod chains;
 pub mod file;
 pub(crate) mod group_table;
+pub(crate) mod keyed_table;
+mod merge;
 pub(crate) mod pages;
 pub(crate) mod parted_table;
 pub(crate) mod ranked;
+pub(crate) mod slots;
+pub(crate) mod ttl;
 
 use std::collections::BTreeMap;
 use std::ops::{AddAssign, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch, UInt64Array};
+use arrow::datatypes::{Field, Schema};
 
 use crate::connector::SplitState;
 use crate::held::own_bytes;
 use crate::memory::Hold;
 use crate::{OperatorId, Result};
+pub use merge::{Merger, StateTables, gather};
+use slots::SlotSet;
 
 /// One table of an operator's state in a snapshot.
 #[derive(Debug, Clone)]
@@ -38,13 +48,44 @@ pub struct StateTable {
     pub key_groups: Option<Vec<u16>>,
 }
 
+impl StateTable {
+    /// Returns some of its rows.
+    #[must_use]
+    pub fn slice(&self, rows: Range<usize>) -> Self {
+        Self {
+            name: self.name.clone(),
+            rows: self.rows.slice(rows.start, rows.len()),
+            key_groups: self.key_groups.as_ref().map(|groups| groups[rows].to_vec()),
+            ..*self
+        }
+    }
+}
+
 /// Whether a table of a snapshot stands for itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StateKind {
-    /// All rows of the table.
+    /// Rows of this snapshot alone.
     Full,
-    /// The rows that were added since the snapshot before.
-    Delta,
+    /// Rows that stand until tombstones name their slots, which are their last column.
+    Delta {
+        /// Whose slots these are.
+        subtask: u32,
+    },
+    /// Slots whose rows in earlier deltas of the table are void.
+    Tombstones {
+        /// Whose slots these are.
+        subtask: u32,
+    },
+}
+
+/// Puts a column behind those of a batch.
+pub(crate) fn with_column(rows: RecordBatch, name: &str, column: ArrayRef) -> Result<RecordBatch> {
+    let (schema, mut columns, _) = rows.into_parts();
+    let mut fields = schema.fields().to_vec();
+    fields.push(Arc::new(Field::new(name, column.data_type().clone(), false)));
+    columns.push(column);
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
+        .map_err(|error| crate::Error::compute(format!("add {name} to rows of state"), error))
 }
 
 /// What operators copy of their state at a time, in bytes. It is counted before more is copied.
@@ -53,6 +94,7 @@ pub(crate) const PIECE_BYTES: usize = 32 << 20;
 /// Collects the tables of one operator's snapshot. A large table may come in several pieces.
 #[derive(Debug, Default)]
 pub struct StateWriter {
+    subtask: u32,
     tables: Vec<StateTable>,
     /// Counts what is copied, where somebody keeps books.
     hold: Option<Hold>,
@@ -61,8 +103,8 @@ pub struct StateWriter {
 impl StateWriter {
     /// Starts without tables, whose memory counts in `hold`.
     #[must_use]
-    pub fn new(hold: Hold) -> Self {
-        Self { tables: Vec::new(), hold: Some(hold) }
+    pub fn new(subtask: usize, hold: Option<Hold>) -> Self {
+        Self { subtask: subtask as u32, tables: Vec::new(), hold }
     }
 
     /// Adds a full keyed table; `key_groups` has one entry per row.
@@ -77,7 +119,7 @@ impl StateWriter {
         key_groups: Vec<u16>,
     ) -> Result<()> {
         debug_assert_eq!(rows.num_rows(), key_groups.len(), "one key group per row");
-        self.push(name, version, rows, Some(key_groups))
+        self.push(name, version, StateKind::Full, rows, Some(key_groups))
     }
 
     /// Adds a full list, which is handed to every subtask on restore.
@@ -85,13 +127,38 @@ impl StateWriter {
     /// # Errors
     /// `Memory` where it is over the budget.
     pub fn list(&mut self, name: &str, version: u16, rows: RecordBatch) -> Result<()> {
-        self.push(name, version, rows, None)
+        self.push(name, version, StateKind::Full, rows, None)
+    }
+
+    /// Voids rows of earlier deltas.
+    pub(crate) fn tombstones(&mut self, name: &str, version: u16, slots: &SlotSet) -> Result<()> {
+        self.push(
+            name,
+            version,
+            StateKind::Tombstones { subtask: self.subtask },
+            slots.to_rows()?,
+            None,
+        )
+    }
+
+    /// Adds rows to those of earlier deltas, each with its key group and slot.
+    pub(crate) fn delta(
+        &mut self,
+        name: &str,
+        version: u16,
+        rows: RecordBatch,
+        key_groups: Vec<u16>,
+        slots: Vec<u64>,
+    ) -> Result<()> {
+        let rows = with_column(rows, "$slot", Arc::new(UInt64Array::from(slots)))?;
+        self.push(name, version, StateKind::Delta { subtask: self.subtask }, rows, Some(key_groups))
     }
 
     fn push(
         &mut self,
         name: &str,
         version: u16,
+        kind: StateKind,
         rows: RecordBatch,
         key_groups: Option<Vec<u16>>,
     ) -> Result<()> {
@@ -104,7 +171,7 @@ impl StateWriter {
             hold.grow(own_bytes([&rows]) + groups * size_of::<u16>())?;
         }
         let name = name.to_owned();
-        self.tables.push(StateTable { name, version, kind: StateKind::Full, rows, key_groups });
+        self.tables.push(StateTable { name, version, kind, rows, key_groups });
         Ok(())
     }
 
@@ -125,6 +192,8 @@ pub struct TaskSnapshot {
     pub splits: Vec<SplitState>,
     /// Keep its tables in the books until they are written.
     pub holds: Vec<Arc<Hold>>,
+    /// What its operators hold, in bytes.
+    pub held_bytes: usize,
     /// What the subtask has counted by then.
     pub counts: Counts,
     /// How long it waited from the first to the last of its inputs' barriers.
@@ -164,7 +233,7 @@ pub struct StateReader {
 }
 
 impl StateReader {
-    /// Makes a reader of the tables that all subtasks of an operator wrote; keyed rows outside
+    /// Makes a reader of the tables that all subtasks of an operator wrote, deltas in their order; keyed rows outside
     /// `key_groups` are left out when they are read.
     #[must_use]
     pub fn new(tables: Vec<StateTable>, key_groups: Range<u16>) -> Self {
@@ -195,12 +264,18 @@ impl StateReader {
 
     fn read(&self, name: &str, version: u16) -> Result<Vec<RecordBatch>> {
         let mut found = Vec::new();
-        for table in self.tables.iter().filter(|table| table.name == name) {
+        let named = self.tables.iter().filter(|table| table.name == name);
+        let named = named.map(|table| (OperatorId(0), table.clone())).collect();
+        for (_, mut table) in Merger::default().older(named)? {
             if table.version != version {
                 return Err(crate::Error::Restore {
                     what: format!("state table {name}"),
                     reason: format!("it has version {}, this build reads {version}", table.version),
                 });
+            }
+            if table.kind != StateKind::Full {
+                slots::numbers(table.rows.columns().last())?;
+                table.rows.remove_column(table.rows.num_columns() - 1);
             }
             let rows = match &table.key_groups {
                 None => table.rows.clone(),

@@ -18,6 +18,7 @@ use crate::{OperatorId, Result};
 pub(crate) struct Chain {
     links: Vec<Link>,
     follows_clock: bool,
+    subtask: usize,
 }
 
 /// A set of input ports.
@@ -65,7 +66,11 @@ impl Chain {
                 meter: Arc::default(),
             });
         }
-        Ok(Self { links, follows_clock: nodes.iter().any(|node| node.spec.follows_clock()) })
+        Ok(Self {
+            links,
+            subtask: context.subtask,
+            follows_clock: nodes.iter().any(|node| node.spec.follows_clock()),
+        })
     }
 
     /// Returns what measures each operator.
@@ -166,7 +171,9 @@ impl Chain {
     pub(crate) fn snapshot(&mut self, memory: &Arc<MemoryBudget>) -> Result<TaskSnapshot> {
         let mut snapshot = TaskSnapshot::default();
         for link in &mut self.links {
-            let mut writer = StateWriter::new(memory.hold(link.operator.name(), 0)?);
+            let mut writer =
+                StateWriter::new(self.subtask, Some(memory.hold(link.operator.name(), 0)?));
+            snapshot.held_bytes += link.operator.memory_bytes();
             link.meter.time(|| link.operator.snapshot(&mut writer))?;
             let (tables, hold) = writer.finish();
             if !tables.is_empty() {

@@ -30,7 +30,7 @@ const OF_CLUSTER: [(&str, &str); 9] = [
          bytes_out BIGINT, busy_ms DOUBLE, late_rows BIGINT, state_bytes BIGINT,
          watermark TIMESTAMP(3), lag_ms BIGINT"),
     ("rainstorm.checkpoints", "job_id STRING, epoch BIGINT, state STRING, triggered TIMESTAMP(3), duration_ms BIGINT,
-         alignment_ms BIGINT, state_bytes BIGINT, error STRING"),
+         alignment_ms BIGINT, state_bytes BIGINT, written_bytes BIGINT, error STRING"),
     ("rainstorm.files", "path STRING, size BIGINT, modified TIMESTAMP(3), etag STRING"),
     ("rainstorm.chunks", "node STRING, hash STRING, size BIGINT"),
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),

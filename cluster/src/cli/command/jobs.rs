@@ -116,6 +116,7 @@ fn checkpoints(job: &Job) -> Result<RecordBatch, ArrowError> {
         ("took_ms", number(|it| it.duration_ms)),
         ("align_ms", number(|it| it.alignment_ms)),
         ("bytes", number(|it| it.state_bytes)),
+        ("written", number(|it| it.written_bytes)),
         ("outcome", Arc::new(outcomes.collect::<StringArray>()) as ArrayRef),
     ])
 }

@@ -105,7 +105,8 @@ impl Simulation {
         tasks.ready.extend(tasks.staged.drain(..).map(|row| (epoch, Committable(row))));
         let splits = tasks.splits.values().flatten().cloned().collect();
         let snapshot = WorkerSnapshot {
-            state: None,
+            state: Vec::new(),
+            reserved: None,
             splits: [(SOURCE, splits)].into(),
             committables: [(SINK, tasks.ready.clone())].into(),
             counts: Counts::default(),

@@ -33,6 +33,7 @@ fn manifest(generation: u64, epoch: u64) -> Manifest {
         ancestors: vec![],
         key_groups: 256,
         operators: BTreeMap::new(),
+        reserved: Vec::new(),
         state: vec![StatePlace::File { path, size_bytes: 1 }],
         sources: BTreeMap::new(),
         sinks: BTreeMap::new(),
@@ -211,4 +212,26 @@ async fn generations_that_a_recovery_has_forgotten_are_not_given_again() {
     {
         assert_eq!(claim(&store, leader_epoch, None).await.unwrap().0.head.generation, expected);
     }
+}
+
+#[tokio::test]
+async fn shared_files_and_those_that_are_being_merged_are_no_garbage() {
+    let store = open(&Arc::default(), "a");
+    let (mut current, _) = claim(&store, 1, None).await.expect("claim");
+    let path = |name: &str| format!("jobs/j/state/1-1-1-{name}");
+    for name in ["w%7E", "merged-1", "lost"] {
+        store
+            .store
+            .put(&Path::parse(path(name)).expect("path"), PutPayload::from("s"))
+            .await
+            .expect("state");
+    }
+    for epoch in 1..=5 {
+        let state = vec![StatePlace::File { path: path("w%7E"), size_bytes: 1 }];
+        let manifest = Manifest { state, reserved: vec![path("merged-")], ..manifest(1, epoch) };
+        store.write_manifest(&manifest).await.expect("written");
+        current = store.commit(&current, manifest.checkpoint, Kept::Shortly).await.expect("commit");
+    }
+    store.collect_garbage(&current.head).await.expect("collect");
+    assert_eq!(names(&store).await[4..], ["1-1-1-merged-1", "1-1-1-w%7E"]);
 }

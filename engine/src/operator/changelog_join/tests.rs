@@ -70,6 +70,38 @@ fn a_row_that_is_taken_back_before_it_comes_is_never_seen() {
 }
 
 #[test]
+fn a_snapshot_has_the_rows_that_came_or_found_a_partner() {
+    for changes in [APPEND, RETRACT] {
+        let mut test = small(JoinType::Left, [changes; 2]);
+        test.rows_at(0, "+ 1 10\n + 2 20\n + 3 30");
+        assert_eq!([test.delta_rows(), test.delta_rows()], [3, 0]);
+        test.rows_at(1, "+ 2 5");
+        assert_eq!(test.delta_rows(), 2);
+    }
+}
+
+#[test]
+fn rows_keep_their_age_over_a_restore() {
+    for changes in [APPEND, RETRACT] {
+        let spec = OperatorSpec::ChangelogJoin(spec(JoinType::Inner, [changes; 2]));
+        let mut test = Harness::with_ports_and_ttl(
+            spec,
+            &["k:int n:int"; 2],
+            "k:int n:int rk:int rn:int",
+            1000,
+        );
+        test.rows_at(0, "+ 1 10\n + 3 30\n + 4 40");
+        test.time(900);
+        test.rows_at(0, "+ 2 20");
+        let state = test.snapshot();
+        let mut test = test.restored(&state, 0, 1);
+        test.time(1300);
+        test.rows_at(1, "+ 1 5\n + 2 6");
+        test.expect("+ 2 20 2 6");
+    }
+}
+
+#[test]
 fn equal_rows_count_as_often_as_they_are_there() {
     let mut test = small(JoinType::Left, [RETRACT; 2]);
     test.rows_at(0, "+ 1 10\n + 1 10");
@@ -271,7 +303,9 @@ fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> 
         let Some(batch) = rest[side].pop() else { break };
         deal_out(&mut tests, side, &batch, keyless);
         fold(&mut tests);
-        if step == restore_at {
+        if step < restore_at {
+            tests[0].snapshot();
+        } else if step == restore_at {
             let state = tests[0].snapshot();
             tests = (0..3).map(|subtask| tests[0].restored(&state, subtask, 3)).collect();
         }

@@ -152,6 +152,20 @@ fn a_group_without_rows_is_taken_back_and_forgotten() {
 }
 
 #[test]
+fn a_snapshot_has_the_groups_that_changed() {
+    let mut test = over(RETRACT, count_and_sum(), "k:text n:int s:int");
+    test.rows("+ a 1 ~\n+ b 1 ~\n+ c 1 ~");
+    assert_eq!([test.delta_rows(), test.delta_rows()], [3, 0]);
+    test.rows("- a 1 ~\n+ b 2 ~");
+    assert_eq!(test.delta_rows(), 1);
+    let state = test.snapshot();
+    let mut test = test.restored(&state, 0, 1);
+    test.rows("+ a 5 ~\n+ b 5 ~\n+ c 5 ~");
+    test.flush();
+    test.expect("+ a 1 5\n- b 2 3\n+ b 3 8\n- c 1 1\n+ c 2 6");
+}
+
+#[test]
 fn a_row_may_be_taken_back_before_it_has_come() {
     let all = vec![
         call("s:int", sum_udaf(), &[("v", 1)]),
@@ -409,7 +423,6 @@ fn groups_unused_for_longer_than_the_ttl_are_forgotten() {
         test.flush();
     }
     test.lines();
-    // What is restored counts as used when it is first looked at.
     let state = test.snapshot();
     assert_eq!(state[0].rows.num_rows(), 2);
     let mut test = test.restored(&state, 0, 1);
@@ -514,7 +527,7 @@ proptest! {
             let (now, later) = rest.split_at((*length).min(rest.len()));
             test.rows(&now.join("\n"));
             match then {
-                0 => test.flush(),
+                0 => drop(test.snapshot()),
                 1 => {
                     let state = test.snapshot();
                     found.extend(test.lines());

@@ -8,8 +8,9 @@ use super::pairs::{Pairs, Stored};
 use super::table::Table;
 use crate::hash::hash_columns;
 use crate::operator::aggregate::conform;
+use crate::state::StateWriter;
 use crate::state::chains::Chains;
-use crate::state::group_table::GroupTable;
+use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::Pages;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -21,12 +22,10 @@ use crate::{Error, Result};
 pub(in crate::operator) struct CountedRows {
     schema: SchemaRef,
     /// Each row once.
-    table: GroupTable,
+    pub(super) table: KeyedTable,
     /// The rows that are there, by the hash of their keys.
     index: Chains,
     copies: Pages<Copies>,
-    /// When each was written last, where rows are forgotten some time later.
-    written: Option<Pages<TimestampMs>>,
     /// Of the batch at hand.
     hashes: Vec<u64>,
     ids: Vec<u32>,
@@ -42,20 +41,16 @@ struct Copies {
 }
 
 impl CountedRows {
-    /// Starts without rows.
-    ///
-    /// # Errors
-    /// `Invalid` where a column's type has no row format.
-    pub(in crate::operator) fn new(schema: &SchemaRef, expires: bool) -> Result<Self> {
-        Ok(Self {
+    /// Starts without rows; the keys of `table` are whole rows of `schema`.
+    pub(in crate::operator) fn new(schema: &SchemaRef, table: KeyedTable) -> Self {
+        Self {
             schema: schema.clone(),
-            table: GroupTable::of_rows(schema.fields())?,
+            table,
             index: Chains::default(),
             copies: Pages::default(),
-            written: expires.then(Pages::default),
             hashes: Vec::new(),
             ids: Vec::new(),
-        })
+        }
     }
 
     /// Counts rows. Returns those that make a difference to the other side, with their numbers: a row
@@ -65,7 +60,9 @@ impl CountedRows {
         arrived: Arrived,
         now: TimestampMs,
     ) -> Result<Arrived> {
-        self.intern(&arrived.rows, now)?;
+        self.intern(&arrived.rows)?;
+        self.table.mark(&self.ids);
+        self.table.renew(&self.ids, now);
         for (row, id) in self.ids.iter().enumerate() {
             let count = &mut self.copies[*id as usize].count;
             *count = count.checked_add(arrived.weight(row).into()).ok_or_else(|| {
@@ -93,14 +90,10 @@ impl CountedRows {
         Ok(Arrived { ids, ..arrived.take(&telling)? })
     }
 
-    fn intern(&mut self, rows: &RecordBatch, now: TimestampMs) -> Result<()> {
+    fn intern(&mut self, rows: &RecordBatch) -> Result<()> {
         hash_columns(rows.columns(), &mut self.hashes)?;
         self.table.intern(rows.num_rows(), rows.columns(), &self.hashes, &mut self.ids)?;
         self.copies.grow(self.table.id_bound(), Copies::default);
-        if let Some(written) = &mut self.written {
-            written.grow(self.table.id_bound(), || TimestampMs::MIN);
-            self.ids.iter().for_each(|id| written[*id as usize] = now);
-        }
         Ok(())
     }
 
@@ -172,11 +165,11 @@ impl CountedRows {
         self.copies[id as usize].joined as usize
     }
 
-    /// Returns the numbers of all rows, those taken back before they have come as well.
-    pub(in crate::operator) fn all(&self) -> Vec<u32> {
-        let mut ids = self.table.live_ids();
+    /// Begins a snapshot. Returns the rows that have changed, those taken back before they have come as well.
+    pub(super) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
+        let mut ids = self.table.take_changes(writer)?;
         ids.retain(|id| self.copies.len() > *id as usize && self.copies[*id as usize].count != 0);
-        ids
+        Ok(ids)
     }
 
     /// Returns how often a row came, less how often it was taken back.
@@ -191,8 +184,7 @@ impl CountedRows {
         hashes: &[u64],
         copies: &[i32],
     ) -> Result<Vec<u32>> {
-        // When they were written is not known: the first look for old rows counts as that.
-        self.intern(rows, TimestampMs::MIN)?;
+        self.intern(rows)?;
         for ((id, hash), count) in self.ids.iter().zip(hashes).zip(copies) {
             self.copies[*id as usize] = Copies { count: *count, joined: (*count).max(0) };
             if *count > 0 {
@@ -202,17 +194,9 @@ impl CountedRows {
         Ok(self.ids.clone())
     }
 
-    /// Forgets the rows that were not written since a time.
-    pub(in crate::operator) fn forget_before(&mut self, time: TimestampMs, now: TimestampMs) {
-        for id in self.all() {
-            let Some(written) = &mut self.written else { return };
-            let written = &mut written[id as usize];
-            if *written == TimestampMs::MIN {
-                *written = now;
-            }
-            if *written > time {
-                continue;
-            }
+    /// Forgets the rows that have outlived their time.
+    pub(super) fn sweep(&mut self, now: TimestampMs) {
+        for id in self.table.expired(now) {
             if std::mem::take(&mut self.copies[id as usize]).joined > 0 {
                 self.index.remove(id);
             }
@@ -222,9 +206,6 @@ impl CountedRows {
 
     /// Returns an estimate of the bytes that it holds.
     pub(in crate::operator) fn memory_bytes(&self) -> usize {
-        self.table.memory_bytes()
-            + self.index.memory_bytes()
-            + self.copies.memory_bytes()
-            + self.written.as_ref().map_or(0, Pages::memory_bytes)
+        self.table.memory_bytes() + self.index.memory_bytes() + self.copies.memory_bytes()
     }
 }

@@ -1,21 +1,22 @@
 //! What a join keeps of a side whose rows never become too old.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 
+use super::appended::AppendedRows;
 use super::counted::CountedRows;
-use super::table::Table;
+use super::kept_state::VERSION;
+use super::pairs::Stored;
+use super::state::SIDES;
 use crate::graph::ChangelogMode;
+use crate::state::group_table::GroupTable;
+use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::Pages;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
-
-/// How often old rows are looked for, as a part of the time after which they are dropped.
-const SWEEPS_PER_TTL: i64 = 4;
 
 /// Rows that arrive, with what is computed of them once.
 pub(in crate::operator) struct Arrived {
@@ -40,21 +41,23 @@ impl Arrived {
         if rows.len() == self.rows.num_rows() {
             return Ok(self);
         }
-        let taken = if self.rows.num_columns() == 0 {
-            self.rows.slice(0, rows.len())
-        } else {
-            let indices = UInt32Array::from_iter_values(rows.iter().copied());
-            take_record_batch(&self.rows, &indices)
-                .map_err(|error| Error::compute("divide the rows of a join", error))?
-        };
         let row = |row: &u32| *row as usize;
         Ok(Self {
-            rows: taken,
+            rows: take_rows(&self.rows, rows)?,
             hashes: rows.iter().map(|it| self.hashes[row(it)]).collect(),
             weights: self.weights.map(|weights| rows.iter().map(|it| weights[row(it)]).collect()),
             ids: rows.iter().filter_map(|it| self.ids.get(row(it))).copied().collect(),
         })
     }
+}
+
+/// Picks rows by their rising places.
+pub(super) fn take_rows(rows: &RecordBatch, places: &[u32]) -> Result<RecordBatch> {
+    if rows.num_columns() == 0 || places.len() == rows.num_rows() {
+        return Ok(rows.slice(0, places.len()));
+    }
+    take_record_batch(rows, &UInt32Array::from(places.to_vec()))
+        .map_err(|error| Error::compute("divide the rows of a join", error))
 }
 
 /// The rows of one side, by number.
@@ -63,22 +66,13 @@ pub(in crate::operator) struct Kept {
     /// How many partners each row has; empty where that does not count.
     pub(in crate::operator) partners: Pages<u32>,
     pub(in crate::operator) is_tracked: bool,
-    expiry: Option<Expiry>,
 }
 
 pub(in crate::operator) enum KeptRows {
     /// Rows that are never taken back.
-    Appended(Table),
+    Appended(Box<AppendedRows>),
     /// Rows that may be.
     Counted(Box<CountedRows>),
-}
-
-/// When rows are dropped.
-struct Expiry {
-    ttl_ms: i64,
-    next_sweep: Option<TimestampMs>,
-    /// When appended rows came, run by run: the first of a run, and the number behind its last.
-    runs: VecDeque<(TimestampMs, usize)>,
 }
 
 impl Kept {
@@ -88,23 +82,25 @@ impl Kept {
     /// # Errors
     /// `Invalid` where rows may be taken back that cannot be compared.
     pub(in crate::operator) fn new(
+        side: usize,
         schema: &SchemaRef,
         changes: ChangelogMode,
         is_tracked: bool,
         ttl: Option<Duration>,
     ) -> Result<Self> {
         let rows = match changes {
-            ChangelogMode::AppendOnly => KeptRows::Appended(Table::default()),
+            ChangelogMode::AppendOnly => KeptRows::Appended(Box::new(AppendedRows::new(ttl))),
             ChangelogMode::Retract => {
-                KeptRows::Counted(Box::new(CountedRows::new(schema, ttl.is_some())?))
+                let table = KeyedTable::new(
+                    SIDES[side],
+                    VERSION,
+                    GroupTable::of_rows(schema.fields())?,
+                    ttl,
+                );
+                KeptRows::Counted(Box::new(CountedRows::new(schema, table)))
             }
         };
-        let expiry = ttl.map(|ttl| Expiry {
-            ttl_ms: (ttl.as_millis() as i64).max(1),
-            next_sweep: None,
-            runs: VecDeque::new(),
-        });
-        Ok(Self { rows, partners: Pages::default(), is_tracked, expiry })
+        Ok(Self { rows, partners: Pages::default(), is_tracked })
     }
 
     /// Tells whether rows may be taken back.
@@ -132,8 +128,8 @@ impl Kept {
 
     /// Prepares for so many probes.
     pub(in crate::operator) fn prepare(&mut self, probes: usize) {
-        if let KeptRows::Appended(table) = &mut self.rows {
-            table.prepare(probes);
+        if let KeptRows::Appended(appended) = &mut self.rows {
+            appended.table.prepare(probes);
         }
     }
 
@@ -141,8 +137,21 @@ impl Kept {
     #[inline]
     pub(in crate::operator) fn find(&self, hash: u64, visit: impl FnMut(u32)) {
         match &self.rows {
-            KeptRows::Appended(table) => table.find(hash, visit),
+            KeptRows::Appended(appended) => appended.table.find(hash, visit),
             KeptRows::Counted(counted) => counted.find(hash, visit),
+        }
+    }
+
+    /// Notes that rows may get or lose partners.
+    pub(in crate::operator) fn mark(&mut self, rows: &[Stored]) {
+        match &mut self.rows {
+            _ if !self.is_tracked => {}
+            KeptRows::Appended(appended) => {
+                for it in rows {
+                    appended.changed.mark(it.row);
+                }
+            }
+            KeptRows::Counted(counted) => rows.iter().for_each(|it| counted.table.mark(&[it.row])),
         }
     }
 
@@ -154,13 +163,10 @@ impl Kept {
         now: TimestampMs,
     ) -> Result<()> {
         match &mut self.rows {
-            KeptRows::Appended(table) => {
-                table.push(&arrived.rows, &arrived.hashes)?;
+            KeptRows::Appended(appended) => {
+                appended.push(&arrived.rows, &arrived.hashes, now)?;
                 for found in found {
                     self.partners.push(*found);
-                }
-                if let Some(expiry) = &mut self.expiry {
-                    expiry.extend(table.len(), now);
                 }
             }
             KeptRows::Counted(counted) => {
@@ -172,93 +178,46 @@ impl Kept {
                 counted.free_gone();
             }
         }
-        if let Some(expiry) = &mut self.expiry {
-            expiry.plan(now);
-        }
         Ok(())
     }
 
     /// Forgets rows that are never taken back: the other side has ended, and nobody asks for them.
     pub(in crate::operator) fn forget_appended(&mut self) {
-        if let KeptRows::Appended(table) = &mut self.rows {
-            *table = Table::default();
+        if let KeptRows::Appended(appended) = &mut self.rows {
+            appended.clear();
             self.partners = Pages::default();
-            if let Some(expiry) = &mut self.expiry {
-                expiry.runs.clear();
-            }
         }
     }
 
     /// Returns when to look for old rows.
     pub(in crate::operator) fn next_sweep(&self) -> Option<TimestampMs> {
-        self.expiry.as_ref().and_then(|expiry| expiry.next_sweep)
+        match &self.rows {
+            KeptRows::Appended(appended) => appended.next_sweep(),
+            KeptRows::Counted(counted) => counted.table.next_sweep(),
+        }
     }
 
     /// Drops old rows, without a word to anybody.
     pub(in crate::operator) fn sweep(&mut self, now: TimestampMs) {
-        let Some(expiry) = &mut self.expiry else { return };
-        let old = now.saturating_sub(expiry.ttl_ms);
         match &mut self.rows {
-            KeptRows::Appended(table) => {
-                let dropped = table.drop_first(expiry.behind(old));
+            KeptRows::Appended(appended) => {
+                let dropped = appended.sweep(now);
                 if dropped > 0 {
                     let mut rest = Pages::default();
                     (dropped..self.partners.len()).for_each(|row| rest.push(self.partners[row]));
                     self.partners = rest;
-                    expiry.runs.iter_mut().for_each(|(_, end)| *end -= dropped.min(*end));
                 }
             }
-            KeptRows::Counted(counted) => counted.forget_before(old, now),
-        }
-        expiry.next_sweep = None;
-        let is_empty = match &self.rows {
-            KeptRows::Appended(table) => table.len() == 0,
-            KeptRows::Counted(counted) => counted.all().is_empty(),
-        };
-        if !is_empty {
-            expiry.plan(now);
+            KeptRows::Counted(counted) => counted.sweep(now),
         }
     }
 
     /// Returns an estimate of the bytes that it holds.
     pub(in crate::operator) fn memory_bytes(&self) -> usize {
         let rows = match &self.rows {
-            KeptRows::Appended(table) => table.memory_bytes(),
+            KeptRows::Appended(appended) => appended.table.memory_bytes(),
             KeptRows::Counted(counted) => counted.memory_bytes(),
         };
         rows + self.partners.memory_bytes()
-    }
-}
-
-impl Expiry {
-    fn sweep_ms(&self) -> i64 {
-        (self.ttl_ms / SWEEPS_PER_TTL).max(1)
-    }
-
-    fn plan(&mut self, now: TimestampMs) {
-        let next = now.saturating_add(self.sweep_ms());
-        self.next_sweep.get_or_insert(next);
-    }
-
-    /// Notes that there are so many appended rows now.
-    fn extend(&mut self, rows: usize, now: TimestampMs) {
-        let sweep_ms = self.sweep_ms();
-        match self.runs.back_mut() {
-            Some((first, end)) if now < first.saturating_add(sweep_ms) => *end = rows,
-            _ => self.runs.push_back((now, rows)),
-        }
-    }
-
-    /// Returns the number behind the last row that is older.
-    fn behind(&mut self, old: TimestampMs) -> usize {
-        let sweep_ms = self.sweep_ms();
-        // The last row of a run came so much later than the first.
-        let is_old = |first: TimestampMs| first.saturating_add(sweep_ms) <= old;
-        let runs = self.runs.iter().take_while(|(first, _)| is_old(*first));
-        let behind = runs.last().map_or(0, |(_, end)| *end);
-        while self.runs.front().is_some_and(|(first, end)| is_old(*first) && *end < behind) {
-            self.runs.pop_front();
-        }
-        behind
     }
 }

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt32Array};
-use arrow::datatypes::{DataType, Field, Int32Type, Schema, SchemaRef, UInt32Type};
+use arrow::datatypes::{DataType, Int32Type, SchemaRef, UInt32Type};
 
-use super::kept::{Kept, KeptRows};
+use super::appended::runs_of;
+use super::kept::{Kept, KeptRows, take_rows};
 use super::keys::hash_keys;
 use super::state::SIDES;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::hash::key_group;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{StateReader, StateWriter, with_column};
 use crate::{Error, Result};
 
-const VERSION: u16 = 1;
+pub(super) const VERSION: u16 = 1;
 /// Columns behind those of the rows.
 const COPIES: &str = "__copies";
 const PARTNERS: &str = "__partners";
@@ -29,73 +30,91 @@ pub(in crate::operator) struct Side<'a> {
 }
 
 impl Kept {
-    /// Writes the rows with what is known of them, batch by batch and without copies of their columns.
+    /// Writes the rows that have changed with what is known of them, batch by batch and mostly without copies.
     pub(in crate::operator) fn write(
-        &self,
+        &mut self,
         side: Side<'_>,
         writer: &mut StateWriter,
     ) -> Result<()> {
-        let mut write =
-            |rows: &RecordBatch, hashes: &[u64], copies: Option<Int32Array>, partners| {
-                let mut more: Vec<(&str, ArrayRef)> = Vec::new();
-                more.extend(copies.map(|copies| (COPIES, Arc::new(copies) as ArrayRef)));
-                if self.is_tracked {
-                    more.push((PARTNERS, Arc::new(partners) as ArrayRef));
-                }
-                let groups = hashes.iter().map(|hash| key_group(*hash, side.key_groups)).collect();
-                writer.keyed(SIDES[side.number], VERSION, with_columns(rows, &more)?, groups)
-            };
-        let partners = |numbers: &mut dyn Iterator<Item = usize>| -> UInt32Array {
-            numbers.filter(|_| self.is_tracked).map(|number| Some(self.partners[number])).collect()
+        let group = |hash: u64| key_group(hash, side.key_groups);
+        let with_partners = |rows: RecordBatch, numbers: &[u32]| {
+            if !self.is_tracked {
+                return Ok(rows);
+            }
+            let partners = numbers.iter().map(|number| self.partners[*number as usize]);
+            with_column(rows, PARTNERS, Arc::new(UInt32Array::from_iter_values(partners)))
         };
-        match &self.rows {
-            KeptRows::Appended(table) => {
-                let mut first = 0;
-                for (index, rows) in table.batches().iter().enumerate() {
-                    let mut numbers = first..first + rows.num_rows();
-                    first = numbers.end;
-                    write(rows, table.batch_hashes(index), None, partners(&mut numbers))?;
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                let (void, changed) = appended.changed.take(appended.table.len());
+                writer.tombstones(SIDES[side.number], VERSION, &void)?;
+                for (rows, first, numbers) in appended.table.by_batch(&changed) {
+                    let places: Vec<u32> = numbers.iter().map(|number| number - first).collect();
+                    let rows = with_partners(take_rows(rows, &places)?, numbers)?;
+                    let rows = appended.with_times(rows, numbers)?;
+                    let hashes =
+                        numbers.iter().map(|number| appended.table.hashes()[*number as usize]);
+                    let slots = numbers.iter().map(|number| appended.changed.slot(*number));
+                    writer.delta(
+                        SIDES[side.number],
+                        VERSION,
+                        rows,
+                        hashes.map(group).collect(),
+                        slots.collect(),
+                    )?;
                 }
             }
             KeptRows::Counted(counted) => {
-                for ids in counted.all().chunks(TARGET_BATCH_ROWS) {
+                for ids in counted.take_changes(writer)?.chunks(TARGET_BATCH_ROWS) {
                     let rows = counted.rows(ids)?;
-                    let copies = ids.iter().map(|id| Some(counted.copies(*id))).collect();
-                    let mut numbers = ids.iter().map(|id| *id as usize);
-                    let partners = partners(&mut numbers.by_ref());
-                    write(&rows, &hash_keys(&rows, side.keys)?, Some(copies), partners)?;
+                    let groups = hash_keys(&rows, side.keys)?.into_iter().map(group).collect();
+                    let copies =
+                        Int32Array::from_iter_values(ids.iter().map(|id| counted.copies(*id)));
+                    let rows = with_partners(with_column(rows, COPIES, Arc::new(copies))?, ids)?;
+                    counted.table.save(ids, rows, groups, writer)?;
                 }
             }
         }
         Ok(())
     }
 
+    /// Takes a snapshot that has no rows.
+    pub(in crate::operator) fn write_nothing(
+        &mut self,
+        side: Side<'_>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                writer.tombstones(SIDES[side.number], VERSION, &appended.changed.take(0).0)
+            }
+            KeptRows::Counted(counted) => counted.table.save_nothing(writer),
+        }
+    }
+
     /// Takes the rows back.
     pub(in crate::operator) fn read(&mut self, side: Side<'_>, state: &StateReader) -> Result<()> {
-        for rows in state.keyed(SIDES[side.number], VERSION)? {
-            let (rows, more) = split_columns(side, &rows)?;
-            let hashes = hash_keys(&rows, side.keys)?;
-            let partners = more.last().filter(|_| self.is_tracked);
-            let partners = partners.and_then(|column| column.as_primitive_opt::<UInt32Type>());
-            let expected = usize::from(self.is_tracked) + usize::from(self.retracts());
-            if partners.is_some() != self.is_tracked || more.len() != expected {
-                return Err(misfit(side, "other numbers are kept with them".to_owned()));
-            }
-            match &mut self.rows {
-                KeptRows::Appended(table) => {
-                    table.push(&rows, &hashes)?;
-                    let partners = partners.iter().flat_map(|column| column.values());
-                    partners.for_each(|count| self.partners.push(*count));
+        let (is_tracked, retracts) = (self.is_tracked, self.retracts());
+        let split = |rows| Saved::new(side, &rows, retracts, is_tracked);
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                for (time, rows) in runs_of(state.keyed(SIDES[side.number], VERSION)?)? {
+                    let saved = split(rows)?;
+                    appended.table.push(&saved.rows, &saved.hashes)?;
+                    saved.partners.iter().for_each(|count| self.partners.push(*count));
+                    if let Some(time) = time {
+                        appended.end_run(time);
+                    }
                 }
-                KeptRows::Counted(counted) => {
-                    let Some(copies) = more[0].as_primitive_opt::<Int32Type>() else {
-                        return Err(misfit(side, "how often they are there is unknown".to_owned()));
-                    };
-                    let ids = counted.restore(&rows, &hashes, copies.values())?;
-                    let Some(partners) = partners else { continue };
-                    self.partners.grow(counted.bound(), || 0);
-                    for (id, count) in ids.iter().zip(partners.values()) {
-                        self.partners[*id as usize] = *count;
+            }
+            KeptRows::Counted(counted) => {
+                for (times, rows) in counted.table.saved(state)? {
+                    let saved = split(rows)?;
+                    let ids = counted.restore(&saved.rows, &saved.hashes, &saved.copies)?;
+                    counted.table.restore_times(&ids, times.as_ref());
+                    self.partners.grow(if is_tracked { counted.bound() } else { 0 }, || 0);
+                    for (id, count) in ids.iter().zip(saved.partners) {
+                        self.partners[*id as usize] = count;
                     }
                 }
             }
@@ -104,17 +123,30 @@ impl Kept {
     }
 }
 
-fn with_columns(rows: &RecordBatch, more: &[(&str, ArrayRef)]) -> Result<RecordBatch> {
-    if more.is_empty() {
-        return Ok(rows.clone());
+/// Rows of a checkpoint. Numbers that do not count for the side are empty.
+struct Saved {
+    rows: RecordBatch,
+    hashes: Vec<u64>,
+    copies: Vec<i32>,
+    partners: Vec<u32>,
+}
+
+impl Saved {
+    fn new(side: Side<'_>, rows: &RecordBatch, retracts: bool, is_tracked: bool) -> Result<Self> {
+        let (rows, more) = split_columns(side, rows)?;
+        let copies = more.first().and_then(AsArray::as_primitive_opt::<Int32Type>);
+        let partners = more.last().and_then(AsArray::as_primitive_opt::<UInt32Type>);
+        let expected = (retracts, is_tracked, usize::from(retracts) + usize::from(is_tracked));
+        if (copies.is_some(), partners.is_some(), more.len()) != expected {
+            return Err(misfit(side, "other numbers are kept with them".to_owned()));
+        }
+        Ok(Self {
+            hashes: hash_keys(&rows, side.keys)?,
+            rows,
+            copies: copies.map_or_else(Vec::new, |column| column.values().to_vec()),
+            partners: partners.map_or_else(Vec::new, |column| column.values().to_vec()),
+        })
     }
-    let new = more
-        .iter()
-        .map(|(name, column)| Arc::new(Field::new(*name, column.data_type().clone(), false)));
-    let fields = rows.schema_ref().fields().iter().cloned().chain(new).collect::<Vec<_>>();
-    let columns = rows.columns().iter().cloned().chain(more.iter().map(|(_, it)| it.clone()));
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns.collect())
-        .map_err(|error| Error::compute("write the state of a join", error))
 }
 
 fn split_columns(side: Side<'_>, rows: &RecordBatch) -> Result<(RecordBatch, Vec<ArrayRef>)> {

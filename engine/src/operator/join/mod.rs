@@ -5,6 +5,7 @@
 //! of the join says which of them hold, and puts the output together from both sides' columns.
 //! Rows that may be taken back are [counted](counted::CountedRows) instead.
 
+mod appended;
 pub(super) mod counted;
 pub(super) mod kept;
 pub(super) mod kept_state;

@@ -64,6 +64,19 @@ impl Table {
         (batch, (row - self.starts[batch]) as usize)
     }
 
+    /// Divides rising numbers of rows by their batches; with each comes the number of its first row.
+    pub(super) fn by_batch<'a>(
+        &'a self,
+        mut rows: &'a [u32],
+    ) -> impl Iterator<Item = (&'a RecordBatch, u32, &'a [u32])> {
+        std::iter::from_fn(move || {
+            let (index, _) = self.locate(*rows.first()?);
+            let (batch, first) = (&self.batches[index], self.starts[index]);
+            let count = rows.partition_point(|row| row - first < batch.num_rows() as u32);
+            Some((batch, first, rows.split_off(..count)?))
+        })
+    }
+
     /// Returns the hashes of the rows of a batch.
     pub(in crate::operator) fn batch_hashes(&self, batch: usize) -> &[u64] {
         let start = self.starts[batch] as usize;

@@ -21,7 +21,8 @@ pub(super) struct Entry {
 }
 
 const KIND_FULL: u8 = 0;
-const KIND_DELTA: u8 = 1;
+const KIND_DELTA: u8 = 2;
+const KIND_TOMBSTONES: u8 = 3;
 
 /// Writes header and index.
 pub(super) fn encode(entries: &[Entry]) -> Vec<u8> {
@@ -90,10 +91,13 @@ impl Entry {
         out.extend((self.table.len() as u16).to_le_bytes());
         out.extend(self.table.as_bytes());
         out.extend(self.version.to_le_bytes());
-        out.push(match self.kind {
-            StateKind::Full => KIND_FULL,
-            StateKind::Delta => KIND_DELTA,
-        });
+        let (kind, subtask) = match self.kind {
+            StateKind::Full => (KIND_FULL, None),
+            StateKind::Delta { subtask } => (KIND_DELTA, Some(subtask)),
+            StateKind::Tombstones { subtask } => (KIND_TOMBSTONES, Some(subtask)),
+        };
+        out.push(kind);
+        out.extend(subtask.into_iter().flat_map(u32::to_le_bytes));
         out.push(self.groups.is_some().into());
         let groups = self.groups.as_deref().unwrap_or_default();
         out.extend((groups.len() as u32).to_le_bytes());
@@ -114,7 +118,8 @@ impl Entry {
         let version = fields.u16()?;
         let kind = match fields.u8()? {
             KIND_FULL => StateKind::Full,
-            KIND_DELTA => StateKind::Delta,
+            KIND_DELTA => StateKind::Delta { subtask: fields.u32()? },
+            KIND_TOMBSTONES => StateKind::Tombstones { subtask: fields.u32()? },
             other => return Err(format!("a table is neither full nor a delta but {other}")),
         };
         let keyed = fields.u8()? != 0;

@@ -1,9 +1,9 @@
-//! State files: what the tasks of one worker keep at one checkpoint.
+//! State files: a part of what the tasks of one worker keep.
 //!
 //! ```text
 //! header   magic "RNSTATE1", format version u16, hash version u16, feature bits u32,
 //!          length of the index u32, CRC32C of the index u32, CRC32C of the header so far u32
-//! index    one entry per block: operator, table, version, full or delta, its key groups with
+//! index    one entry per block: operator, table, version, kind, its key groups with
 //!          their numbers of rows, offset, length, CRC32C
 //! blocks   an Arrow IPC stream (LZ4) of one batch each, rows ordered by key group
 //! ```

@@ -23,16 +23,23 @@ const FIRST_BYTES: u64 = 64 * 1024;
 #[derive(Debug, Clone, Default)]
 pub struct Selection {
     operators: BTreeMap<OperatorId, Vec<Range<u16>>>,
+    is_all: bool,
 }
 
 impl Selection {
+    /// Wants everything.
+    #[must_use]
+    pub fn all() -> Self {
+        Self { is_all: true, ..Self::default() }
+    }
+
     /// Adds key groups of an operator.
     pub fn add(&mut self, operator: OperatorId, groups: Range<u16>) {
         self.operators.entry(operator).or_default().push(groups);
     }
 
     fn wants(&self, entry: &Entry) -> bool {
-        let Some(wanted) = self.operators.get(&entry.operator) else { return false };
+        let Some(wanted) = self.operators.get(&entry.operator) else { return self.is_all };
         entry.groups.as_ref().is_none_or(|groups| {
             groups.iter().any(|(group, _)| wanted.iter().any(|range| range.contains(group)))
         })

@@ -32,7 +32,7 @@ fn rows(values: impl Iterator<Item = i64> + Clone) -> RecordBatch {
 fn encode<'a>(
     tables: impl IntoIterator<Item = (OperatorId, &'a StateTable)>,
 ) -> Result<Bytes, crate::Error> {
-    super::encode(tables, |_| Ok(())).map(|pieces| pieces.concat().into())
+    super::encode(tables).map(|pieces| pieces.concat().into())
 }
 
 /// A table whose row n has value n and key group n mod 256.
@@ -40,7 +40,7 @@ fn keyed(count: i64) -> StateTable {
     StateTable {
         name: "groups".into(),
         version: 3,
-        kind: StateKind::Delta,
+        kind: StateKind::Delta { subtask: 2 },
         rows: rows(0..count),
         key_groups: Some((0..count).map(|value| (value % 256) as u16).collect()),
     }
@@ -77,7 +77,7 @@ fn tables_come_back_ordered_by_key_group() {
     let [(KEYED, groups), (LISTED, firing)] = tables.as_slice() else { panic!("{tables:?}") };
     assert_eq!(
         (groups.name.as_str(), groups.version, groups.kind),
-        ("groups", 3, StateKind::Delta)
+        ("groups", 3, StateKind::Delta { subtask: 2 })
     );
     assert_eq!(groups.rows.schema(), keyed(1).rows.schema());
     let key_groups = groups.key_groups.clone().unwrap();
