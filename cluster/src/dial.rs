@@ -162,6 +162,16 @@ pub(crate) fn connection(address: &str, caller: &Caller) -> Result<Connection, E
     Ok(limited(endpoint(address, caller)?.connect_lazy()))
 }
 
+/// Returns such a connection for rows, which is given up sooner: a job stands still for as long as it is cut. It bears
+/// longer pauses than the detector of failures does.
+///
+/// # Errors
+/// Where the address is none.
+pub(crate) fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
+    let endpoint = endpoint(address, caller)?.http2_keep_alive_interval(Duration::from_secs(1));
+    Ok(limited(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
+}
+
 /// The way to a node, or to the master that leads, whichever that is. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Route(Arc<Way>);

@@ -44,5 +44,14 @@ fn broken<T>(context: String, status: &tonic::Status) -> Result<T> {
     let first = std::error::Error::source(status);
     let causes = std::iter::successors(first, |cause| cause.source());
     let cause = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
-    Err(Error::io(context, io::Error::new(io::ErrorKind::ConnectionReset, cause)))
+    // Time-outs of keep-alives and of connecting have no types that could be asked for.
+    let signs = ["timed out", "deadline has elapsed", "unreachable", "No route", "refused"];
+    let is_cut = first.is_some() && signs.iter().any(|sign| cause.contains(sign));
+    let kind = if is_cut { io::ErrorKind::HostUnreachable } else { io::ErrorKind::ConnectionReset };
+    Err(Error::io(context, io::Error::new(kind, cause)))
+}
+
+/// Tells whether a channel has failed because there is no way to its peer, and not by one reset.
+pub(crate) fn is_cut(error: &Error) -> bool {
+    matches!(error, Error::Io { source, .. } if source.kind() == io::ErrorKind::HostUnreachable)
 }

@@ -43,10 +43,11 @@ impl Peers {
         let channel = if let Some(channel) = channels.get(&peer.address) {
             channel.clone()
         } else {
-            let channel = dial::connection(&peer.address, &self.caller).map_err(|error| {
-                let Peer { worker, address } = peer;
-                Error::Invalid(format!("address '{address}' of worker {worker}: {error}"))
-            })?;
+            let channel =
+                dial::exchange_connection(&peer.address, &self.caller).map_err(|error| {
+                    let Peer { worker, address } = peer;
+                    Error::Invalid(format!("address '{address}' of worker {worker}: {error}"))
+                })?;
             channels.insert(Arc::clone(&peer.address), channel.clone());
             channel
         };

@@ -63,6 +63,8 @@ struct Seen {
     attempt: Option<(Generation, Attempt)>,
     /// Workers that are gone or could not be reached, with tasks of the job.
     lost: BTreeSet<WorkerId>,
+    /// Workers that others could not send rows to since the last checkpoint, although they may be alive.
+    cut_off: BTreeSet<WorkerId>,
     /// Whether there is no worker that it could run on.
     lacks_workers: bool,
     /// How often it was started again.
@@ -193,6 +195,7 @@ impl Job {
     /// Notes that a checkpoint has been committed, or is gone on from.
     pub(super) fn committed(&self, epoch: u64, now: TimestampMs) {
         self.seen().epoch = epoch;
+        self.seen().cut_off.clear();
         self.checkpoint(epoch, |checkpoint| {
             checkpoint.error.clear();
             let duration_ms = now.saturating_sub(checkpoint.triggered_ms);
@@ -297,7 +300,16 @@ impl Job {
 
     /// Returns the workers that the job had better do without.
     pub(super) fn lost_workers(&self) -> BTreeSet<WorkerId> {
-        self.seen().lost.clone()
+        let seen = self.seen();
+        &seen.lost | &seen.cut_off
+    }
+
+    /// Notes that a worker has no way to another one. Of two that say so of each other, the first stays.
+    pub(super) fn cut_off(&self, worker: &WorkerId, peer: WorkerId) {
+        let cut_off = &mut self.seen().cut_off;
+        if !cut_off.contains(worker) {
+            cut_off.insert(peer);
+        }
     }
 
     /// Notes that a worker which runs tasks of the job is gone.
@@ -449,5 +461,17 @@ mod tests {
         assert_eq!(told.causes, ["receive rows from worker w1"]);
         let data = Failure::new(ErrorKind::Data, "a.csv:3");
         assert_eq!(job.explain(data.clone(), &addresses), data);
+    }
+
+    #[test]
+    fn one_of_two_workers_without_a_way_between_them_is_avoided_until_a_checkpoint() {
+        let (job, _messages) = Job::new(JobId::new("copy"), 1, 1, "copy", true, 0);
+        let [one, two] = ["w1", "w2"].map(WorkerId::new);
+        job.cut_off(&one, two.clone());
+        job.cut_off(&two, one);
+        job.enter(JobState::Running, None, 0);
+        assert_eq!(job.lost_workers(), BTreeSet::from([two]));
+        job.committed(1, 0);
+        assert!(job.lost_workers().is_empty());
     }
 }

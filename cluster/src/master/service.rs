@@ -72,8 +72,12 @@ impl MasterService for WorkerFacing {
             job.progressed(worker.clone(), progress);
         }
         job.measured(request.tasks);
-        if let Some(Report::Snapshot(snapshot)) = &request.report {
-            job.checkpoint_reported(snapshot);
+        match &request.report {
+            Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(snapshot),
+            Some(Report::Failed(failed)) if let Some(peer) = &failed.unreachable => {
+                job.cut_off(&worker, WorkerId::new(peer));
+            }
+            _ => {}
         }
         if let Some(message) = convert::report(request.report)? {
             job.send(Message::Worker(worker, id.0, id.1, message));

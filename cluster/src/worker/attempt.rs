@@ -28,7 +28,7 @@ use tracing::Instrument as _;
 use super::deploy::{Deployment, Download, Outgoing, give_state};
 use super::results::Item;
 use super::{AttemptId, Shared, identity, progress, reporter, span};
-use crate::exchange::{Encoder, send_channel};
+use crate::exchange::{Encoder, is_cut, send_channel};
 use crate::job::Trigger;
 
 /// How long tasks may take to stop on their own.
@@ -40,6 +40,8 @@ pub(super) enum News {
     Task(TaskId, TaskEvent),
     /// Something other than a task has failed.
     Broken(Error),
+    /// There is no way to a worker.
+    Cut(Arc<str>, Error),
     /// A checkpoint is wanted.
     Trigger(Trigger),
     /// Another master leads, which has heard nothing so far.
@@ -249,8 +251,10 @@ impl Attempt {
         };
         tokio::select! {
             () = self.stop.cancelled() => {}
-            sent = send => if let Err(error) = sent {
-                self.broken(error);
+            sent = send => match sent {
+                Ok(()) => {}
+                Err(error) if is_cut(&error) => drop(self.news.send(News::Cut(peer.worker, error))),
+                Err(error) => self.broken(error),
             }
         }
     }

@@ -144,6 +144,12 @@ impl Reporter {
                 }
             }
             News::Broken(error) => return self.fail(None, error).await,
+            News::Cut(peer, error) => {
+                let unreachable = Some(peer.to_string());
+                return self
+                    .report_failure(FailedReport { unreachable, ..failed_report(None, &error) })
+                    .await;
+            }
             News::Task(task, TaskEvent::Snapshot { epoch, snapshot, committables }) => {
                 self.snapshots.snapshot(task, epoch, snapshot, committables);
             }
@@ -187,13 +193,16 @@ impl Reporter {
     }
 
     async fn fail(&mut self, task: Option<TaskId>, error: Error) -> Result<(), Over> {
+        self.report_failure(failed_report(task, &error)).await
+    }
+
+    async fn report_failure(&mut self, report: FailedReport) -> Result<(), Over> {
         if matches!(self.failure, Failure::Reported) {
             return Ok(());
         }
         self.failure = Failure::Reported;
         self.client = None;
         self.attempt.cancel_tasks();
-        let report = failed_report(task, &error);
         if let Sent::Refused(reason) = self.send(Some(Report::Failed(report.clone()))).await? {
             tracing::warn!(error = reason, "a failure is reported without its causes");
             let mut message = report.message;
@@ -331,5 +340,6 @@ pub(super) fn failed_report(task: Option<TaskId>, error: &Error) -> FailedReport
         message: error.to_string(),
         causes: error.causes(),
         kind: kind.into(),
+        unreachable: None,
     }
 }
