@@ -46,9 +46,10 @@ impl Restarts {
             // Workers come and go: a job that gets on in between need not wait for them.
             self.pause = self.strategy.pause;
         }
-        let is_same = self.last.as_ref().is_some_and(|(_, last)| *last == failure.message);
+        let way = way_of(failure);
+        let is_same = self.last.as_ref().is_some_and(|(_, last)| *last == way);
         self.same = if is_same { self.same + 1 } else { 1 };
-        self.last = Some((now, failure.message.clone()));
+        self.last = Some((now, way));
         if self.same > same_max || self.strategy.attempts.is_some_and(|max| self.count >= max) {
             return None;
         }
@@ -61,6 +62,17 @@ impl Restarts {
     pub(crate) fn progressed(&mut self) {
         (self.same, self.gets_on) = (0, true);
     }
+}
+
+/// Returns a message without the words that have digits, as attempts, subtasks and files do. Names of workers stay:
+/// losing one after the other is not failing in the same way.
+fn way_of(failure: &Failure) -> String {
+    let words = || failure.message.split(' ');
+    let pairs = std::iter::once("").chain(words()).zip(words());
+    pairs
+        .filter(|(before, word)| *before == "worker" || !word.contains(char::is_numeric))
+        .map(|(_, word)| word)
+        .collect()
 }
 
 #[cfg(test)]
@@ -122,5 +134,16 @@ mod tests {
         let mut fixed = Restarts::new(RestartStrategy::fixed(2, second));
         let pauses = [0, 1, 2].map(|n| fixed.after(at(n * 3_600_000), &lost(n)));
         assert_eq!(pauses, [Some(second), Some(second), None]);
+    }
+
+    #[test]
+    fn numbers_make_no_other_failure_but_workers_do() {
+        for (text, expected) in [("write part-", 10), ("send rows to worker w", 20)] {
+            let mut restarts = Restarts::new(RestartStrategy::default());
+            let goes_on = |n: &i64| {
+                restarts.after(at(*n), &failure(ErrorKind::Retry, &format!("{text}{n}"))).is_some()
+            };
+            assert_eq!((0..20).take_while(goes_on).count(), expected);
+        }
     }
 }
