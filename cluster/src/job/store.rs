@@ -110,6 +110,13 @@ impl CheckpointStore {
         fits: impl FnOnce(&Head, &Manifest) -> Result<()>,
     ) -> Result<(HeldHead, Option<Manifest>)> {
         let current = self.head().await?;
+        // Heads without attempts may be of a version whose epochs were no terms of the log.
+        if current
+            .as_ref()
+            .is_some_and(|it| it.head.attempt.is_some() && it.head.leader_epoch > leader_epoch)
+        {
+            return Err(superseded(current.as_ref()));
+        }
         let from = match (restore, &current) {
             (None, _) | (Some(RestorePoint::Latest), None) => None,
             (Some(RestorePoint::Latest), Some(current)) => current.head.checkpoints.last().copied(),

@@ -235,3 +235,12 @@ async fn shared_files_and_those_that_are_being_merged_are_no_garbage() {
     store.collect_garbage(&current.head).await.expect("collect");
     assert_eq!(names(&store).await[4..], ["1-1-1-merged-1", "1-1-1-w%7E"]);
 }
+
+#[tokio::test]
+async fn a_leader_that_wakes_claims_nothing_that_the_next_one_has_deployed() {
+    let store = open(&Arc::default(), "a");
+    let (current, _) = claim(&store, 2, None).await.expect("claim");
+    let current = store.claim_attempt(&current, Attempt(1), &()).await.expect("deployed");
+    claim(&open_beside(&store, "b"), 1, None).await.expect_err("its term is over");
+    checkpoint(&store, &current, 1).await.expect("the job goes on");
+}
