@@ -16,12 +16,15 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 
 use super::killed::{pause, serving};
+use super::oracle;
 use super::program::{Place, trial};
 
 const FAULTS: u64 = 12;
 /// Events that come between two faults, about.
 const EVENTS_PER_FAULT: u64 = 2000;
 const EVENTS_PER_SECOND: u64 = 3000;
+/// Events in a second of their own time.
+const RATE: u64 = 500;
 const WORKERS_MAX: usize = 6;
 const SOURCE: &str = include_str!("../../../sql-examples/nexmark/source.sql");
 const QUERIES: [(&str, &str); 3] = [
@@ -71,13 +74,10 @@ async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
 #[expect(clippy::print_stdout, reason = "a long run reports its figures")]
 async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
     let events = (faults + 2) * EVENTS_PER_FAULT;
-    let calm = Place::new();
-    calm.script(&script(events, None), &[]).await?;
-    let expected = tables(&calm, &[]).await?;
-
+    let expected = batch_tables(events).await?;
     let (has_key, masters) = (random.random_bool(0.5), if random.random_bool(0.5) { 3 } else { 1 });
     let mut cluster = Cluster::start(has_key, masters).await?;
-    let sql = cluster.place.write("jobs.sql", &script(events, Some(EVENTS_PER_SECOND)));
+    let sql = cluster.place.write("jobs.sql", &script(events));
     let sql = sql.to_str().expect("a path of plain characters");
     let submit = ["submit", sql, "--parallelism", "3", "--master", &cluster.address];
     cluster.place.run(submit).await.success()?;
@@ -119,10 +119,27 @@ fn without(rows: &[String], others: &[String]) -> Vec<String> {
     rows.iter().filter(is_missing).take(5).cloned().collect()
 }
 
-/// Writes the script: all events at once, or as many in a second.
-fn script(events: u64, per_second: Option<u64>) -> String {
-    let pace = per_second.map(|rows| format!(", 'rows-per-second' = '{rows}'")).unwrap_or_default();
-    let options = format!("'events' = '{events}', 'rate' = '500'{pace}");
+/// Returns what the batch engine puts into each table.
+async fn batch_tables(events: u64) -> Result<BTreeMap<&'static str, Vec<String>>, Failed> {
+    let queries = [
+        oracle::text("q5")?,
+        oracle::text("q8")?,
+        oracle::text("q17")?,
+        "SELECT auction, bidder, price FROM bid".to_owned(),
+        "SELECT seller, count(*) FROM auction GROUP BY seller".to_owned(),
+    ];
+    let mut tables = BTreeMap::new();
+    for ((name, _), query) in TABLES.into_iter().zip(queries) {
+        let text = oracle::rows_at_rate(&query, events, RATE).await?;
+        tables.insert(name, text.lines().skip(1).map(str::to_owned).collect());
+    }
+    Ok(tables)
+}
+
+fn script(events: u64) -> String {
+    let options = format!(
+        "'events' = '{events}', 'rate' = '{RATE}', 'rows-per-second' = '{EVENTS_PER_SECOND}'"
+    );
     let source = SOURCE.replace("'events' = '${EVENTS}'", &options);
     let queries =
         QUERIES.map(|(name, query)| query.replace("'connector' = 'blackhole'", &files(name)));

@@ -51,7 +51,15 @@ pub(crate) async fn due_rows(query: &str, end: &str, events: u64) -> Result<Stri
     answer(&context, &text).await
 }
 
-fn text(query: &str) -> Result<String, Failed> {
+/// Answers SQL on events of which `rate` come in a second of their own time.
+pub(crate) async fn rows_at_rate(sql: &str, events: u64, rate: u64) -> Result<String, Failed> {
+    let mut source = nexmark(events);
+    source.options.insert("rate".to_owned(), rate.to_string());
+    answer(&context_of(source, 4).await?, sql).await
+}
+
+/// Returns the SQL of a query.
+pub(crate) fn text(query: &str) -> Result<String, Failed> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle").join(format!("{query}.sql"));
     Ok(std::fs::read_to_string(path)?)
 }
@@ -71,8 +79,12 @@ async fn answer(context: &SessionContext, text: &str) -> Result<String, Failed> 
 /// Makes a context with the views `person`, `auction` and `bid` of generated events, and the table
 /// `side`.
 pub(crate) async fn context(events: u64, partitions: usize) -> Result<SessionContext, Failed> {
+    context_of(nexmark(events), partitions).await
+}
+
+async fn context_of(source: SourceSpec, partitions: usize) -> Result<SessionContext, Failed> {
     let connectors = ConnectorContext { storage: Storage::default(), clock: Arc::new(SystemClock) };
-    let table = BatchTable::new(nexmark(events), connectors, Arc::default())?;
+    let table = BatchTable::new(source, connectors, Arc::default())?;
     let context = empty_context(partitions);
     context.register_table("nexmark", Arc::new(table))?;
     with_views(context).await
