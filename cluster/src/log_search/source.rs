@@ -23,6 +23,8 @@ use crate::logs::{Archived, AtRest, Found, Outcome, Part};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Answers that may wait until it is their turn.
 const ANSWERS_WAITING: usize = 4;
+/// Segments that are fetched before their lines are put in order: about 1 GiB of text, a fifth of that in memory.
+const ORDERED_SEGMENTS: usize = 128;
 
 /// Something that a source says.
 #[derive(Debug)]
@@ -147,10 +149,13 @@ async fn search_archived(
         Ok::<_, object_store::Error>(Part::Fetched(format!("/{}", segment.path).into(), bytes))
     };
     let Some(last) = request.last else {
-        for segment in segments {
-            let (part, request, answers) =
-                (fetch(segment).await?, request.clone(), answers.clone());
-            let search = move || search_parts(&[part], &request, &answers);
+        for some in segments.chunks(if request.by_time { ORDERED_SEGMENTS } else { 1 }) {
+            let mut parts = Vec::new();
+            for segment in some {
+                parts.push(fetch(segment).await?);
+            }
+            let (request, answers) = (request.clone(), answers.clone());
+            let search = move || search_parts(&parts, &request, &answers);
             if tokio::task::spawn_blocking(search).await?.is_break() {
                 break;
             }

@@ -29,7 +29,8 @@ pub(super) fn search(request: &proto::SearchRequest) -> Result<Search, BadPatter
     };
     let (before, after) = (request.before as usize, request.after as usize);
     let query = Query { selection, pattern, is_inverted: request.invert, before, after };
-    Ok(Search::new(query, request.count).starting_at(request.from.unwrap_or(0)))
+    let search = Search::new(query, request.count).starting_at(request.from.unwrap_or(0));
+    Ok(if request.by_time { search.by_time() } else { search })
 }
 
 pub(crate) fn level_to_wire(level: Level) -> proto::Level {

@@ -83,11 +83,12 @@ impl Pattern {
         count
     }
 
-    /// Returns the start of the first match that does not begin before a place.
+    /// Returns the end of the first match that does not begin before a place. It tells the line as well as the start,
+    /// which would take a second search.
     fn find(&self, text: &[u8], from: usize) -> Option<usize> {
-        let input = Input::new(text).range(from..);
+        let input = Input::new(text).range(from..).earliest(true);
         // Behind the last line there is nothing, which some expressions find.
-        self.regex.find(input).map(|found| found.start()).filter(|start| *start < text.len())
+        self.regex.search_half(&input).map(|found| found.offset()).filter(|end| *end < text.len())
     }
 
     /// Tells whether a block may have it.

@@ -16,6 +16,9 @@ use super::query::Query;
 use super::record::Record;
 use super::segment::{Segment, Stored};
 
+/// Lines that may wait for older ones. Where more overlap in time, they are in order piece by piece.
+const WAITING_LINES_MAX: usize = 1 << 20;
+
 /// A part of a log.
 #[derive(Debug, Clone)]
 pub(crate) enum Part {
@@ -81,6 +84,7 @@ pub(crate) struct Outcome {
 pub(crate) struct Search {
     query: Arc<Query>,
     counts: bool,
+    by_time: bool,
     /// The next line that has not been looked at.
     next: u64,
     /// Matches before this line do not count.
@@ -97,12 +101,17 @@ impl Search {
     /// Begins a search that only counts matches, or shows them.
     pub(crate) fn new(query: Query, counts: bool) -> Self {
         let (query, before) = (Arc::new(query), VecDeque::new());
-        Self { query, counts, next: 0, from: 0, before, after: 0, is_apart: true }
+        Self { query, counts, by_time: false, next: 0, from: 0, before, after: 0, is_apart: true }
     }
 
     /// Leaves out the lines before this one.
     pub(crate) fn starting_at(self, number: u64) -> Self {
         Self { next: number, ..self }
+    }
+
+    /// Has lines come in the order of their times, unless they come with those around them.
+    pub(crate) fn by_time(self) -> Self {
+        Self { by_time: !self.counts && !self.query.has_context(), ..self }
     }
 
     /// Returns the number of the next line that has not been looked at.
@@ -147,10 +156,13 @@ impl Search {
         parts: &[Part],
         mut take: impl FnMut(Outcome) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
+        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        if self.by_time {
+            return self.run_by_time(parts, cores, take);
+        }
         if parts.len() == 1 || self.query.has_context() {
             return parts.iter().try_for_each(|part| take(self.look_into(part)));
         }
-        let cores = thread::available_parallelism().map_or(1, NonZero::get);
         // What is found is held until it is its turn.
         for some in parts.chunks(if self.counts { parts.len().max(1) } else { cores }) {
             let (outcomes, next) = self.look_into_all(some, cores.min(some.len()));
@@ -158,6 +170,48 @@ impl Search {
             outcomes.into_iter().try_for_each(&mut take)?;
         }
         ControlFlow::Continue(())
+    }
+
+    /// Searches parts in the order of their earliest lines. What was imported, or followed, may be of any time.
+    fn run_by_time(
+        &self,
+        parts: &[Part],
+        cores: usize,
+        mut take: impl FnMut(Outcome) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        let mut dated: Vec<_> =
+            parts.iter().filter_map(|part| Some((self.earliest_us(part)?, part.clone()))).collect();
+        dated.sort_by_key(|(earliest_us, _)| *earliest_us);
+        let (times, parts): (Vec<_>, Vec<_>) = dated.into_iter().unzip();
+        let mut waiting = Vec::new();
+        for (index, some) in parts.chunks(cores).enumerate() {
+            let mut outcome = Outcome::default();
+            for one in self.look_into_all(some, some.len()).0 {
+                waiting.extend(one.found);
+                outcome.troubles.extend(one.troubles);
+            }
+            waiting.sort_by_key(|found: &Found| (found.record.time_us, found.number));
+            let next_us =
+                times.get((index + 1) * cores).filter(|_| waiting.len() < WAITING_LINES_MAX);
+            let due = waiting
+                .partition_point(|found| next_us.is_none_or(|next| found.record.time_us < *next));
+            outcome.found = waiting.drain(..due).collect();
+            take(outcome)?;
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Returns a time before which a part has no match; `None` where there is nothing to say of it.
+    fn earliest_us(&self, part: &Part) -> Option<i64> {
+        let Some(segment) = part.open().ok().filter(|it| it.damaged_bytes == 0) else {
+            return Some(i64::MIN);
+        };
+        segment
+            .blocks
+            .iter()
+            .filter(|stored| self.needs(stored))
+            .map(|stored| stored.stats.earliest_us)
+            .min()
     }
 
     /// Searches parts on some threads, and returns what comes of each, and the next line.
@@ -214,7 +268,9 @@ impl Search {
                 }
             }
         }
-        self.next = segment.blocks.last().map_or(0, |last| last.stats.end()).max(self.next);
+        if !self.by_time {
+            self.next = segment.blocks.last().map_or(0, |last| last.stats.end()).max(self.next);
+        }
         outcome
     }
 

@@ -174,6 +174,11 @@ proptest! {
         let plain = expected.iter().map(|(place, is_match)| (lines[*place].clone(), *is_match));
         assert_eq!(found.iter().map(lines_of).collect::<Vec<_>>(), plain.collect::<Vec<_>>());
         let matches = plainly(&lines, &query, text, usize::MAX).iter().filter(|it| it.1).count();
+        if !query.has_context() {
+            let mut sorted = run(Search::new(query.clone(), false), &parts).0;
+            sorted.sort_by_key(|found| found.record.time_us);
+            assert_eq!(run(Search::new(query.clone(), false).by_time(), &parts).0, sorted);
+        }
         assert_eq!(run(Search::new(query, true), &parts).1, matches as u64);
     }
 

@@ -93,6 +93,7 @@ fn request(arguments: &Logs, now_us: i64) -> Result<SearchRequest> {
         from: None,
         count: arguments.count,
         follow: arguments.follow,
+        by_time: !arguments.follow && !arguments.count,
     })
 }
 
