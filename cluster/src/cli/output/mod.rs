@@ -9,6 +9,7 @@ mod values;
 mod wrap;
 
 use std::io::{self, Write};
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ use arrow::error::ArrowError;
 use rainstorm_engine::format::json_text;
 use rainstorm_engine::{RowKind, row_kinds};
 use rainstorm_proto::client::RowsStarted;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
 
 use self::fold::Fold;
 pub(crate) use self::out::Out;
@@ -279,6 +282,15 @@ pub(crate) fn write_results(text: &[u8]) -> Result<(), CliError> {
     let mut stdout = io::stdout().lock();
     let written = stdout.write_all(text).and_then(|()| stdout.flush());
     written.map_err(write_failed)
+}
+
+/// Returns once standard output is a pipe that nobody reads, although nothing is written to it.
+pub(crate) async fn output_closed() {
+    match io::stdout().as_fd().try_clone_to_owned().and_then(pipe::Sender::from_owned_fd_unchecked)
+    {
+        Ok(output) if output.ready(Interest::ERROR).await.is_ok() => {}
+        _ => std::future::pending().await,
+    }
 }
 
 fn write_failed(error: io::Error) -> CliError {

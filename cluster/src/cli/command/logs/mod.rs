@@ -20,7 +20,7 @@ use crate::cli::args::{Logs, LogsCommand, Target};
 use crate::cli::command::files::{self, Files};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
-use crate::cli::output::write_results;
+use crate::cli::output::{output_closed, write_results};
 use crate::cli::reach::{owner, reach_any, route};
 use crate::dial::Caller;
 use crate::fs::RemoteStore;
@@ -159,7 +159,10 @@ async fn running(
     following.leave(&members);
     let mut silent = 0;
     while silent < SILENT_LOOKS {
-        following.show(screen).await?;
+        tokio::select! {
+            shown = following.show(screen) => shown?,
+            () = output_closed() => return Err(CliError::OutputClosed),
+        }
         // Any node says who is there, whichever has been asked before.
         let target =
             Target { master: Some(addresses(&members, false)), ..arguments.target.clone() };
