@@ -105,6 +105,7 @@ impl Keeper {
         // Without a mark all are written once more.
         let mark = std::fs::read_to_string(journal.directory().join(MARK)).unwrap_or_default();
         let complete = mark.trim().parse().unwrap_or(0);
+        journal.archived(complete);
         Self { journal, files, node, complete, end: 0 }
     }
 
@@ -121,8 +122,10 @@ impl Keeper {
                 Err(error) => return Err(failed(error)),
             }
             self.complete = first + 1;
+            self.journal.archived(self.complete);
             let mark = self.complete.to_string();
-            write_atomically(self.journal.directory(), MARK, mark.as_bytes()).map_err(failed)?;
+            // On a full disk it matters most that lines go elsewhere.
+            let _ = write_atomically(self.journal.directory(), MARK, mark.as_bytes());
         }
         let end = *self.journal.end().borrow();
         if end > self.end {

@@ -70,6 +70,8 @@ struct State {
     file: Option<File>,
     /// Whether something of it is not on the disk yet.
     is_dirty: bool,
+    /// Complete segments before this number are in the cluster's files.
+    archived: u64,
 }
 
 impl State {
@@ -215,6 +217,11 @@ impl Journal {
         &self.directory
     }
 
+    /// Notes that the complete segments before a number are in the cluster's files.
+    pub(super) fn archived(&self, before: u64) {
+        self.state().archived = before;
+    }
+
     /// Returns the complete segments from a number on.
     pub(super) fn complete_from(&self, first: u64) -> Vec<(u64, PathBuf)> {
         let state = self.state();
@@ -251,7 +258,7 @@ impl Journal {
         };
         let written = self.write(file, &addition);
         self.end.send_replace(end);
-        self.state().file = Some(written?);
+        self.state().file = Some(written.inspect_err(|error| _ = self.make_room(error))?);
         Ok(())
     }
 
@@ -299,7 +306,7 @@ impl Journal {
     }
 
     /// Completes the open segment, and removes those that are too old or too many. Where the disk is full, the
-    /// oldest ones make room.
+    /// oldest ones that are safe elsewhere make room.
     ///
     /// # Errors
     /// Where the disk fails all the same. The segment stays open then.
@@ -308,8 +315,7 @@ impl Journal {
         let name = file_name(first, true);
         while let Err(error) = write_atomically(&self.directory, &name, &bytes) {
             let _ = fs::remove_file(self.directory.join(format!("{name}.new")));
-            let is_full = error.kind() == io::ErrorKind::StorageFull;
-            if !is_full || !self.remove_oldest() {
+            if !self.make_room(&error) {
                 return Err(error);
             }
         }
@@ -351,6 +357,15 @@ impl Journal {
                 return;
             }
         }
+    }
+
+    /// Removes a segment where that may mend a failure and loses nothing.
+    fn make_room(&self, error: &io::Error) -> bool {
+        let is_safe = {
+            let state = self.state();
+            state.complete.keys().next().is_some_and(|first| *first < state.archived)
+        };
+        error.kind() == io::ErrorKind::StorageFull && is_safe && self.remove_oldest()
     }
 
     fn remove_oldest(&self) -> bool {
@@ -488,5 +503,19 @@ mod tests {
         assert!(!after(SMALL_AFTER / 2) && after(SMALL_AFTER));
         say(&journal, &"a".repeat(100), START_US);
         assert!(after(Duration::ZERO));
+    }
+
+    #[test]
+    fn a_full_disk_costs_only_segments_that_are_archived() {
+        let directory = tempfile::tempdir().unwrap();
+        for first in [10, 20] {
+            fs::write(directory.path().join(file_name(first, true)), segment::MAGIC).unwrap();
+        }
+        let journal = Journal::open(directory.path(), Config::default(), 30).unwrap();
+        let full = io::ErrorKind::StorageFull.into();
+        assert!(!journal.make_room(&full));
+        journal.archived(11);
+        assert_eq!([journal.make_room(&full), journal.make_room(&full)], [true, false]);
+        assert_eq!(journal.begin(), 20);
     }
 }
