@@ -1,12 +1,14 @@
 //! `/metrics`, `/healthz` and `/readyz`.
 
 use std::fmt;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
+use object_store::ObjectStoreExt as _;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
@@ -19,6 +21,8 @@ use super::Monitor;
 use super::samples::Sample;
 use crate::worker::incoming;
 
+/// Just below the second that Kubernetes waits by default.
+const READY_TIMEOUT: Duration = Duration::from_millis(900);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Returns the three, beside which services of gRPC may stand.
@@ -39,11 +43,11 @@ pub(crate) async fn serve(monitor: Monitor, listener: TcpListener) {
     }
 }
 
-/// A node is of use while it knows a master that leads.
+/// A node is of use while a master that leads answers it. Gossip would not do: who hears nobody accuses nobody.
 async fn ready(State(monitor): State<Monitor>) -> (StatusCode, &'static str) {
-    match monitor.node.members.leader() {
-        Some(_) => (StatusCode::OK, "ok\n"),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "no master leads\n"),
+    match tokio::time::timeout(READY_TIMEOUT, monitor.node.files.head(&"_ready".into())).await {
+        Ok(Ok(_) | Err(object_store::Error::NotFound { .. })) => (StatusCode::OK, "ok\n"),
+        _ => (StatusCode::SERVICE_UNAVAILABLE, "no master leads\n"),
     }
 }
 
