@@ -33,6 +33,8 @@ pub(crate) enum Merged {
     Count(u64),
     /// Why lines of a node may be missing.
     Trouble(String, String),
+    /// Why lines of a node cannot be read, now or later, and how many at least.
+    Damage(String, String, u64),
 }
 
 impl Merge {
@@ -54,6 +56,9 @@ impl Merge {
                     Some(Answer::Count(count)) => return Some(Merged::Count(count)),
                     Some(Answer::Trouble(trouble)) => {
                         return Some(Merged::Trouble(merging.source.name.clone(), trouble));
+                    }
+                    Some(Answer::Damage(text, lines)) => {
+                        return Some(Merged::Damage(merging.source.name.clone(), text, lines));
                     }
                     Some(Answer::Lost) => {
                         let trouble = "it has stopped answering".to_owned();

@@ -110,8 +110,11 @@ async fn send(replies: &Replies, part: Reply) -> Option<()> {
 
 /// Sends what was found, in replies that are not too large.
 fn send_outcome(replies: &Replies, outcome: Outcome) -> ControlFlow<()> {
-    let Outcome { found, count, troubles } = outcome;
-    let mut parts: Vec<_> = troubles.into_iter().map(Reply::Trouble).collect();
+    let Outcome { found, count, damages } = outcome;
+    let mut parts: Vec<_> = damages
+        .into_iter()
+        .map(|(text, lines)| Reply::Damage(proto::Damage { text, lines }))
+        .collect();
     if count > 0 {
         parts.push(Reply::Count(count));
     }

@@ -35,6 +35,8 @@ pub(crate) enum Answer {
     Count(u64),
     /// Why lines may be missing.
     Trouble(String),
+    /// Why lines cannot be read, now or later, and how many at least.
+    Damage(String, u64),
     /// All that follows is logged from now on, beginning with the line of this number.
     Live(u64),
     /// Its connection broke off.
@@ -120,7 +122,7 @@ async fn hand_on(mut replies: Streaming<SearchReply>, answers: mpsc::Sender<Answ
                     Answer::Lines(lines, found.next)
                 }
                 Reply::Count(count) => Answer::Count(count),
-                Reply::Trouble(trouble) => Answer::Trouble(trouble),
+                Reply::Damage(damage) => Answer::Damage(damage.text, damage.lines),
                 Reply::Live(live) => Answer::Live(live.next),
                 Reply::Origin(_) => continue,
             },
@@ -200,10 +202,10 @@ fn search_parts(
     if let Some(last) = request.last {
         search = search.of_last(last as usize, parts);
     }
-    search.run(parts, |Outcome { found, count, troubles }| {
+    search.run(parts, |Outcome { found, count, damages }| {
         let next = found.last().map_or(0, |found| found.number + 1);
-        let troubles = troubles.into_iter().map(Answer::Trouble);
-        let all = troubles.chain([Answer::Count(count), Answer::Lines(found, next)]);
+        let damages = damages.into_iter().map(|(text, lines)| Answer::Damage(text, lines));
+        let all = damages.chain([Answer::Count(count), Answer::Lines(found, next)]);
         let sent = all.into_iter().try_for_each(|answer| answers.blocking_send(answer));
         if sent.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })

@@ -75,8 +75,8 @@ pub(crate) struct Outcome {
     pub(crate) found: Vec<Found>,
     /// Matches, where they are only counted.
     pub(crate) count: u64,
-    /// Why lines may be missing.
-    pub(crate) troubles: Vec<String>,
+    /// Why lines cannot be read, and how many at least.
+    pub(crate) damages: Vec<(String, u64)>,
 }
 
 /// A search that is under way.
@@ -188,7 +188,7 @@ impl Search {
             let mut outcome = Outcome::default();
             for one in self.look_into_all(some, some.len()).0 {
                 waiting.extend(one.found);
-                outcome.troubles.extend(one.troubles);
+                outcome.damages.extend(one.damages);
             }
             waiting.sort_by_key(|found: &Found| (found.record.time_us, found.number));
             let next_us =
@@ -244,13 +244,13 @@ impl Search {
         let segment = match part.open() {
             Ok(segment) => segment,
             Err(error) => {
-                outcome.troubles.push(format!("cannot read {}: {error}", part.name()));
+                outcome.damages.push((format!("cannot read {}: {error}", part.name()), 1));
                 return outcome;
             }
         };
         if segment.damaged_bytes > 0 {
             let bytes = segment.damaged_bytes;
-            outcome.troubles.push(format!("{bytes} bytes of {} are damaged", part.name()));
+            outcome.damages.push((format!("{bytes} bytes of {} are damaged", part.name()), 1));
         }
         for stored in &segment.blocks {
             if stored.stats.end() > self.next && self.needs(stored) {
@@ -260,10 +260,13 @@ impl Search {
                     Ok(None) => {
                         let lines = stored.stats.count;
                         let trouble = format!("{lines} lines of {} are damaged", part.name());
-                        outcome.troubles.push(trouble);
+                        outcome.damages.push((trouble, lines));
                     }
                     Err(error) => {
-                        outcome.troubles.push(format!("cannot read {}: {error}", part.name()));
+                        outcome.damages.push((
+                            format!("cannot read {}: {error}", part.name()),
+                            stored.stats.count,
+                        ));
                     }
                 }
             }

@@ -42,8 +42,14 @@ pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Resul
     for (column, operator, value) in &scan.comparisons {
         narrow(&mut sources, column, *operator, value);
     }
-    let reader =
-        Reader { node, sources, follows: scan.follows.is_some(), merge: None, looked_ms: None };
+    let reader = Reader {
+        node,
+        sources,
+        follows: scan.follows.is_some(),
+        merge: None,
+        looked_ms: None,
+        skipped: 0,
+    };
     stream::try_unfold(reader, Reader::next).boxed()
 }
 
@@ -78,12 +84,15 @@ struct Reader {
     merge: Option<Merge>,
     /// When the last one began.
     looked_ms: Option<i64>,
+    /// Damaged lines that were not told of yet.
+    skipped: u64,
 }
 
 impl Reader {
     async fn next(mut self) -> Result<Option<(SystemRows, Self)>> {
         let lines = self.lines().await?;
-        if lines.is_empty() {
+        let skipped = std::mem::take(&mut self.skipped);
+        if lines.is_empty() && skipped == 0 {
             if !self.follows {
                 return Ok(None);
             }
@@ -92,7 +101,7 @@ impl Reader {
         let rows = rows(&lines).map_err(|error| Error::compute("read the logs", error))?;
         let position = self.follows.then(|| print_position(&self.sources.from));
         let watermark = self.looked_ms.filter(|_| lines.is_empty()).map(|looked| looked - DELAY_MS);
-        Ok(Some((SystemRows { rows, position, watermark }, self)))
+        Ok(Some((SystemRows { rows, position, watermark, skipped }, self)))
     }
 
     /// Returns the next lines of a look; none at its end. A stream gets what is missing with a later one.
@@ -122,6 +131,11 @@ impl Reader {
                 }
                 Some(Merged::Trouble(node, trouble)) if !self.follows => {
                     return Err(missing("logs", &node, &trouble));
+                }
+                // A stream would meet the same damage with each look.
+                Some(Merged::Damage(peer, error, lines)) if !self.follows => {
+                    tracing::warn!(peer, error, "a query leaves out lines of the log");
+                    self.skipped += lines;
                 }
                 Some(_) => {}
                 None => break,

@@ -42,7 +42,7 @@ impl SystemTables for ClusterTables {
                 all.map_ok(|all| stream::iter(all).map(Ok)).try_flatten_stream().boxed()
             }
         };
-        rows.map_ok(|rows| SystemRows { rows, position: None, watermark: None }).boxed()
+        rows.map_ok(|rows| SystemRows { rows, position: None, watermark: None, skipped: 0 }).boxed()
     }
 }
 

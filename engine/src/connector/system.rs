@@ -102,6 +102,7 @@ impl Source for SystemSource {
             position,
             watermark: TimestampMs::MIN,
             held_bytes: 0,
+            skipped: 0,
         }))
     }
 }
@@ -112,6 +113,7 @@ struct SystemReader {
     position: String,
     watermark: TimestampMs,
     held_bytes: usize,
+    skipped: u64,
 }
 
 #[async_trait]
@@ -121,6 +123,7 @@ impl SplitReader for SystemReader {
         self.position = next.position.unwrap_or_else(|| READ.to_owned());
         self.watermark = next.watermark.unwrap_or(self.watermark);
         self.held_bytes = held_bytes(&next.rows);
+        self.skipped += next.skipped;
         let mut rows = chosen(&next.rows, &self.spec.table_schema)?;
         for filter in &self.spec.filters {
             rows = batch_filter(&rows, filter)
@@ -138,7 +141,7 @@ impl SplitReader for SystemReader {
     }
 
     fn skipped_rows(&self) -> u64 {
-        0
+        self.skipped
     }
 
     fn memory_bytes(&self) -> usize {
@@ -186,7 +189,8 @@ mod tests {
             let numbers: ArrayRef = Arc::new(Int32Array::from(vec![1, 2]));
             let names: ArrayRef = Arc::new(StringArray::from(vec!["one", "two"]));
             let rows = RecordBatch::try_from_iter([("name", names), ("n", numbers)]).unwrap();
-            stream::iter([Ok(SystemRows { rows, position: None, watermark: None })]).boxed()
+            stream::iter([Ok(SystemRows { skipped: 0, rows, position: None, watermark: None })])
+                .boxed()
         }
     }
 

@@ -37,4 +37,6 @@ pub struct SystemRows {
     pub position: Option<String>,
     /// The time up to which all rows have come, where it is followed and that is known.
     pub watermark: Option<TimestampMs>,
+    /// How many rows before them were left out for being damaged.
+    pub skipped: u64,
 }

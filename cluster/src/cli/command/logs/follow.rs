@@ -110,7 +110,9 @@ impl Following {
                 lines.extend(some);
                 node.next = node.next.max(next);
             }
-            Some(Answer::Trouble(trouble)) => screen.trouble(&node.name, &trouble),
+            Some(Answer::Trouble(trouble) | Answer::Damage(trouble, _)) => {
+                screen.trouble(&node.name, &trouble);
+            }
             Some(Answer::Live(next)) => node.next = node.next.max(next),
             Some(Answer::Count(_)) => {}
             // It may come back, and the cluster's files may have the rest.

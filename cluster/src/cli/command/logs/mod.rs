@@ -235,7 +235,9 @@ impl Screen {
         while let Some(merged) = merge.next().await {
             match (merged, self.last) {
                 (Merged::Count(some), _) => count += some,
-                (Merged::Trouble(node, trouble), _) => self.trouble(&node, &trouble),
+                (Merged::Trouble(node, trouble) | Merged::Damage(node, trouble, _), _) => {
+                    self.trouble(&node, &trouble);
+                }
                 (Merged::Line(found), None) => self.line(&found)?,
                 (Merged::Line(found), Some(last)) => {
                     matches += usize::from(found.is_match);
