@@ -417,7 +417,7 @@ mod tests {
         let (mut lines, mut troubles) = (Vec::new(), Vec::new());
         let _ = Search::new(Query::default(), false).run(parts, |outcome| {
             lines.extend(outcome.found.into_iter().map(|found| found.record.text.line));
-            troubles.extend(outcome.troubles);
+            troubles.extend(outcome.damages.into_iter().map(|(text, _)| text));
             std::ops::ControlFlow::Continue(())
         });
         (lines.join(" "), troubles)

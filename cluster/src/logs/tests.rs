@@ -146,7 +146,7 @@ fn parts(lines: &[Record]) -> Vec<Part> {
 fn run(mut search: Search, parts: &[Part]) -> (Vec<Found>, u64) {
     let (mut found, mut count) = (Vec::new(), 0);
     let _ = search.run(parts, |outcome| {
-        assert!(outcome.troubles.is_empty(), "{:?}", outcome.troubles);
+        assert!(outcome.damages.is_empty(), "{:?}", outcome.damages);
         found.extend(outcome.found);
         count += outcome.count;
         ControlFlow::Continue(())

@@ -39,8 +39,8 @@ pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Resul
     let (caller, files) = (node.caller.clone(), Some(Arc::clone(&node.files)));
     let mut sources =
         Sources { caller, files, request: SearchRequest::default(), nodes: Vec::new(), from };
-    for (column, operator, value) in &scan.comparisons {
-        narrow(&mut sources, column, *operator, value);
+    for (column, operator, values) in &scan.comparisons {
+        narrow(&mut sources, column, *operator, values);
     }
     let reader = Reader {
         node,
@@ -54,16 +54,17 @@ pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Resul
 }
 
 /// Has nodes leave out lines that fail a comparison, where they can tell.
-fn narrow(sources: &mut Sources, column: &str, operator: Operator, value: &ScalarValue) {
+fn narrow(sources: &mut Sources, column: &str, operator: Operator, values: &[ScalarValue]) {
     let request = &mut sources.request;
-    match (column, operator, value, value.try_as_str().flatten()) {
-        ("node", Eq, _, Some(node)) => sources.nodes = vec![node.to_owned()],
-        ("job_id", Eq, _, Some(job)) => job.clone_into(&mut request.job_id),
-        ("level", Eq, _, Some(name)) => {
-            let level = Level::ALL.into_iter().find(|level| level.name() == name);
+    let texts: Vec<&str> = values.iter().filter_map(|value| value.try_as_str().flatten()).collect();
+    match (column, operator, values, texts.as_slice()) {
+        ("node", Eq, _, nodes) => sources.nodes = nodes.iter().map(ToString::to_string).collect(),
+        ("job_id", Eq, _, &[job]) => job.clone_into(&mut request.job_id),
+        ("level", Eq, _, names @ [_, ..]) => {
+            let level = Level::ALL.into_iter().rfind(|level| names.contains(&level.name()));
             request.set_level(level_to_wire(level.unwrap_or(Level::Error)));
         }
-        ("ts", _, ScalarValue::TimestampMillisecond(Some(ms), _), _) => {
+        ("ts", _, [ScalarValue::TimestampMillisecond(Some(ms), _)], _) => {
             let us = ms.saturating_mul(1000);
             if matches!(operator, Eq | Gt | GtEq) {
                 request.since_us = Some(us);

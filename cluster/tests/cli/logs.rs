@@ -15,7 +15,11 @@ INSERT INTO hole SELECT n, count(*) FROM numbers GROUP BY n;
 ";
 
 /// Runs `rainstorm logs` until standard output is as expected: what is said is written a moment later.
-async fn logs(directory: &Path, arguments: &[&str], expected: impl Fn(&str) -> bool) -> Ran {
+pub(crate) async fn logs(
+    directory: &Path,
+    arguments: &[&str],
+    expected: impl Fn(&str) -> bool,
+) -> Ran {
     loop {
         let ran = run(directory, &[&["logs"], arguments].concat()).await;
         if expected(&ran.stdout) {

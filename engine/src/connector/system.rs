@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, Operator};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Literal};
 use datafusion::physical_plan::filter::batch_filter;
 use futures::stream::{BoxStream, StreamExt as _};
 
@@ -29,20 +29,46 @@ const BEGIN: &str = "";
 /// The position from then on, of a table that is not followed.
 const READ: &str = "read";
 
-/// Tells whether a filter compares a column with a constant. A table that is followed leaves out nothing.
+/// Tells whether a filter compares columns with constants. A table that is followed leaves out nothing.
 pub(super) fn enforces(table: &TableOptions, filter: &Expr) -> bool {
-    use Operator::{Eq, Gt, GtEq, Lt, LtEq};
-    let Expr::BinaryExpr(filter) = filter else { return false };
-    !table.options.contains_key("follow")
-        && matches!(filter.op, Eq | Gt | GtEq | Lt | LtEq)
-        && matches!((&*filter.left, &*filter.right), (Expr::Column(_), Expr::Literal(..)))
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq, Or};
+    let is_column = |expr: &Expr| matches!(expr, Expr::Column(_));
+    let is_constant = |expr: &Expr| matches!(expr, Expr::Literal(..));
+    match filter {
+        _ if table.options.contains_key("follow") => false,
+        Expr::InList(it) => is_column(&it.expr) && it.list.iter().all(is_constant),
+        Expr::BinaryExpr(it) if it.op == Or => {
+            enforces(table, &it.left) && enforces(table, &it.right)
+        }
+        Expr::BinaryExpr(it) => {
+            matches!(it.op, Eq | Gt | GtEq | Lt | LtEq)
+                && is_column(&it.left)
+                && is_constant(&it.right)
+        }
+        _ => false,
+    }
 }
 
-fn comparison(filter: &Arc<dyn PhysicalExpr>) -> Option<(String, Operator, ScalarValue)> {
+fn comparison(filter: &Arc<dyn PhysicalExpr>) -> Option<(String, Operator, Vec<ScalarValue>)> {
+    let name =
+        |expr: &Arc<dyn PhysicalExpr>| Some(expr.downcast_ref::<Column>()?.name().to_owned());
+    let value =
+        |expr: &Arc<dyn PhysicalExpr>| Some(expr.downcast_ref::<Literal>()?.value().clone());
+    if let Some(list) = filter.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
+        return Some((
+            name(list.expr())?,
+            Operator::Eq,
+            list.list().iter().map(value).collect::<Option<_>>()?,
+        ));
+    }
     let filter = filter.downcast_ref::<BinaryExpr>()?;
-    let column = filter.left().downcast_ref::<Column>()?;
-    let constant = filter.right().downcast_ref::<Literal>()?;
-    Some((column.name().to_owned(), *filter.op(), constant.value().clone()))
+    if *filter.op() != Operator::Or {
+        return Some((name(filter.left())?, *filter.op(), vec![value(filter.right())?]));
+    }
+    let ((column, operator, values), other) =
+        (comparison(filter.left())?, comparison(filter.right())?);
+    (column == other.0 && operator == other.1)
+        .then(|| (column, operator, [values, other.2].concat()))
 }
 
 /// Reads a table of the system.

@@ -21,8 +21,8 @@ pub trait SystemTables: Debug + Send + Sync {
 pub struct SystemScan {
     /// The table's name.
     pub table: String,
-    /// Comparisons of columns with constants. Rows that fail one need not be read.
-    pub comparisons: Vec<(String, Operator, ScalarValue)>,
+    /// Comparisons of columns with constants. Rows that fail one, with each of its constants, need not be read.
+    pub comparisons: Vec<(String, Operator, Vec<ScalarValue>)>,
     /// `None` for the table as it is now. Else it is followed for ever from this position on, the first of
     /// which is empty.
     pub follows: Option<String>,

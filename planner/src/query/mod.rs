@@ -6,6 +6,7 @@ mod constants;
 mod insert;
 mod mode;
 mod output;
+mod recent;
 mod system;
 mod written;
 

@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
+use super::recent::with_present_bounds;
 use super::view_schema;
 use crate::bind::{bind_following, bind_query};
 use crate::catalog::{CatalogTable, Relation, TableDefinition, system_tables};
@@ -30,7 +31,13 @@ const SCHEMA: &str = "public";
 pub(super) fn bind(context: QueryContext<'_>, query: &Query, follows: bool) -> Result<LogicalPlan> {
     let plan = if follows { bind_following(context, query) } else { bind_query(context, query) };
     let filled = plan?.rewrite_up(|node| {
-        let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
+        let mut scan = match node {
+            LogicalPlan::TableScan(scan) => scan,
+            LogicalPlan::Filter(filter) if !follows => {
+                return Ok(Transformed::yes(LogicalPlan::Filter(with_present_bounds(filter))));
+            }
+            _ => return Ok(Transformed::no(node)),
+        };
         let table = CatalogTable::definition_of(&scan.source).and_then(|it| filled(context, it));
         let Some(table) = table else { return Ok(Transformed::no(LogicalPlan::TableScan(scan))) };
         scan.source = Arc::new(CatalogTable::new(Arc::new(table)));
