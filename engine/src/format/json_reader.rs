@@ -13,7 +13,7 @@ use arrow::json::ReaderBuilder;
 
 use super::field::{parse_column, type_name};
 use super::json_values::bytes_of;
-use super::{Decoded, Malformed, RowDecoder};
+use super::{Decoded, Malformed, RowDecoder, json_flat};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::map_entries::{has_maps, last_entries};
 use crate::wording::{tidy, with_sql_types};
@@ -283,7 +283,7 @@ impl RowDecoder for JsonDecoder {
         let mut at = 0;
         while at < input.len() && !self.is_full() {
             let rest = &input[at..];
-            let end = rest.iter().position(|byte| *byte == b'\n');
+            let end = memchr::memchr(b'\n', rest);
             let taken = end.map_or(rest.len(), |end| end + 1);
             self.lines.extend_from_slice(&rest[..taken]);
             at += taken;
@@ -313,10 +313,13 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn take(&mut self) -> Result<Decoded> {
-        let (rows, malformed) = match self.decode(&self.lines, self.ends.len()) {
-            Ok(rows) => (rows, Vec::new()),
-            Err(_) => self.sort_out().map_err(failed)?,
-        };
+        let flat =
+            json_flat::decode(&self.schema, &self.lines, self.ends.iter().map(|(end, _)| *end));
+        let (rows, malformed) =
+            match flat.map_or_else(|| self.decode(&self.lines, self.ends.len()), Ok) {
+                Ok(rows) => (rows, Vec::new()),
+                Err(_) => self.sort_out().map_err(failed)?,
+            };
         self.lines.clear();
         self.ends.clear();
         Ok(Decoded { rows: self.without_placeholder(rows)?, malformed })
@@ -441,5 +444,37 @@ mod tests {
     fn rows_are_counted_where_no_column_is_wanted() {
         let (rows, malformed) = decode("{\"a\":1}\n{}\nx\n", "");
         assert_eq!((rows.len(), malformed.len()), (2, 1));
+    }
+
+    #[test]
+    fn what_is_read_in_one_pass_is_what_arrow_reads() {
+        let values = r#"1|-0|007|1.|-.5|1e3|1.005|-|1e999|99999999999999999999|true|null|nul|""|"7"|" é"|"a\"b"|"\x"|"\ud800"|"1969-12-31 23:59:59.9999"|"2001-02-03T04:05:06+01:00"|" 2001-02-03"|[]|[1,{"a":"}"}]|[1,]|{"a"}"#;
+        let lines = [
+            "{\"a\":$}",
+            " { \"x\" : $ , \"a\" : null }\r\n",
+            "{\"a\":1,\"a\":$}",
+            "{\"a\":$",
+            "{\"a\":$}{}",
+            "$",
+        ];
+        let mut read = 0;
+        for kind in ["int", "float", "text", "bool", "ts", "dec"] {
+            let schema = crate::operator::testing::schema(&format!("a:{kind}"));
+            for line in
+                values.split('|').flat_map(|value| lines.map(|line| line.replace('$', value)))
+            {
+                if let Some(rows) =
+                    json_flat::decode(&schema, line.as_bytes(), [line.len()].into_iter())
+                {
+                    assert_eq!(
+                        Some(rows),
+                        JsonDecoder::new(&schema, 1).decode(line.as_bytes(), 1).ok(),
+                        "{kind} {line}"
+                    );
+                    read += 1;
+                }
+            }
+        }
+        assert!(read > 150, "{read}");
     }
 }

@@ -7,6 +7,7 @@ mod csv_records;
 mod csv_writer;
 mod encoder;
 mod field;
+mod json_flat;
 mod json_reader;
 mod json_values;
 mod parquet_bytes;
