@@ -22,6 +22,7 @@ mod recovery;
 mod ring;
 mod scripts;
 mod statements;
+mod tables;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

@@ -266,6 +266,9 @@ pub trait Sink: Debug + Send + Sync {
 /// Writes the rows of one subtask.
 #[async_trait]
 pub trait SinkWriter: Send {
+    /// Learns how many bytes it should hold at most, where it has a choice.
+    fn limit_memory(&mut self, _bytes: usize) {}
+
     /// Takes rows.
     ///
     /// # Errors

@@ -111,7 +111,7 @@ fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
         meter: Arc::default(),
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];
-    Chain { links, follows_clock: false }
+    Chain { subtask: 0, links, follows_clock: false }
 }
 
 fn rows() -> Batch {
@@ -178,7 +178,7 @@ fn operators_see_the_end_once_the_one_before_has_said_its_last_word() {
 fn the_first_operator_says_which_ports_are_read() {
     let ports = |chain: &Chain| [0, 1].map(|port| chain.accepted_ports().contains(port));
     assert_eq!(ports(&two(&Told::default(), [None; 2])), [true, false]);
-    let mut none = Chain { links: Vec::new(), follows_clock: false };
+    let mut none = Chain { subtask: 0, links: Vec::new(), follows_clock: false };
     assert_eq!(ports(&none), [true, true]);
     let mut emitted = Vec::new();
     none.push(1, rows(), 0, &mut emitted).unwrap();

@@ -78,7 +78,10 @@ impl Outlet {
                 let sink = connector::sink(spec, &task.connectors)?;
                 let attempt =
                     format!("{}-{}-{}-{}", task.job, task.generation, task.attempt, stage.id);
-                let writer = sink.writer(task.id.subtask, &attempt).await?;
+                let mut writer = sink.writer(task.id.subtask, &attempt).await?;
+                // A quarter of the budget, should all subtasks be on this worker.
+                writer
+                    .limit_memory(task.graph.settings.memory_budget_bytes / 4 / stage.parallelism);
                 Ok(Self::Table(TableWriter::new(spec, writer)))
             }
             SinkTarget::Client => {

@@ -28,6 +28,9 @@ pub(super) struct Part {
     /// Its name in the table.
     name: String,
     rows: u64,
+    /// Rows that wait in the spool for more, and their bytes there.
+    deferred: Vec<Stretch>,
+    deferred_bytes: u64,
     encoder: Encoder,
     content: Content,
 }
@@ -40,7 +43,16 @@ impl Part {
         encoder: Encoder,
         content: Content,
     ) -> Self {
-        Self { begun_at, staged, name, rows: 0, encoder, content }
+        Self {
+            begun_at,
+            staged,
+            name,
+            rows: 0,
+            deferred: Vec::new(),
+            deferred_bytes: 0,
+            encoder,
+            content,
+        }
     }
 
     /// Returns the number of bytes that have been encoded.
@@ -54,32 +66,39 @@ impl Part {
         self.content.waiting_bytes as u64 + self.encoder.held_bytes()
     }
 
-    /// Adds rows.
-    pub(super) async fn write(&mut self, rows: &RecordBatch, spool: &Spool) -> Result<()> {
-        self.rows += rows.num_rows() as u64;
-        self.content.push(self.encoder.encode(rows)?);
+    /// Adds rows that lie in the spool, and returns how many bytes of such wait.
+    pub(super) fn defer(&mut self, rows: Stretch) -> u64 {
+        self.deferred.push(rows);
+        self.deferred_bytes += rows.bytes as u64;
+        self.deferred_bytes
+    }
+
+    /// Encodes the rows that were deferred, and then some more.
+    pub(super) async fn write(&mut self, more: Option<RecordBatch>, spool: &Spool) -> Result<()> {
+        self.deferred_bytes = 0;
+        for rows in
+            spool.get_rows(std::mem::take(&mut self.deferred)).await?.into_iter().chain(more)
+        {
+            self.rows += rows.num_rows() as u64;
+            self.content.push(self.encoder.encode(&rows)?);
+        }
         self.content.send_whole_parts(spool).await
     }
 
     /// Returns what stays in memory until it is closed, in bytes.
     pub(super) fn footer_bytes(&self) -> usize {
-        self.encoder.footer_bytes()
-    }
-
-    /// Frees what it takes to encode more rows.
-    pub(super) fn free_encoder(&mut self) -> Result<()> {
-        self.content.push(self.encoder.flush()?);
-        Ok(())
+        self.encoder.footer_bytes() + size_of_val(&*self.deferred)
     }
 
     /// Frees its memory.
     pub(super) async fn put_away(&mut self, spool: &mut Spool) -> Result<()> {
-        self.free_encoder()?;
+        self.content.push(self.encoder.flush()?);
         self.content.put_away(spool).await
     }
 
     /// Ends the file, which is durable then.
-    pub(super) async fn close(self, spool: &Spool) -> Result<Staged> {
+    pub(super) async fn close(mut self, spool: &Spool) -> Result<Staged> {
+        self.write(None, spool).await?;
         let Self { staged, name, rows, encoder, mut content, .. } = self;
         content.push(encoder.finish()?);
         let bytes = content.close(spool).await?;

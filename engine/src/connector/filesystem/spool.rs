@@ -5,9 +5,13 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use arrow::array::RecordBatch;
+use arrow::error::ArrowError;
+use arrow::ipc::reader::StreamReader;
+use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 
-use crate::{Error, Result};
+use crate::{Error, Result, views};
 
 /// A file without a name in the directory for temporary ones. It is made when it is needed and goes
 /// with whoever has it.
@@ -22,7 +26,7 @@ pub(super) struct Spool {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stretch {
     start: u64,
-    bytes: usize,
+    pub(super) bytes: usize,
 }
 
 impl Spool {
@@ -41,6 +45,34 @@ impl Spool {
         .await?;
         self.end += bytes as u64;
         Ok(Stretch { start, bytes })
+    }
+
+    /// Puts batches away, each of which is a stretch then.
+    pub(super) async fn put_rows(&mut self, batches: &[RecordBatch]) -> Result<Vec<Stretch>> {
+        let encode = |rows: &RecordBatch| {
+            let mut writer = StreamWriter::try_new(Vec::new(), rows.schema_ref())?;
+            writer.write(&views::compact(rows))?;
+            writer.into_inner().map(Bytes::from)
+        };
+        let content: Vec<Bytes> =
+            batches.iter().map(encode).collect::<Result<_, _>>().map_err(unfit)?;
+        let lengths: Vec<usize> = content.iter().map(Bytes::len).collect();
+        let mut end = self.put(content).await?.start;
+        let next = |bytes: usize| {
+            let start = end;
+            end += bytes as u64;
+            Stretch { start, bytes }
+        };
+        Ok(lengths.into_iter().map(next).collect())
+    }
+
+    /// Returns the batches of such stretches.
+    pub(super) async fn get_rows(&self, stretches: Vec<Stretch>) -> Result<Vec<RecordBatch>> {
+        let mut batches = Vec::new();
+        for content in self.get(stretches).await? {
+            batches.extend(StreamReader::try_new(&*content, None).map_err(unfit)?);
+        }
+        batches.into_iter().collect::<Result<_, _>>().map_err(unfit)
     }
 
     /// Returns the content of stretches.
@@ -85,6 +117,10 @@ impl Spool {
             Error::io(format!("keep rows of partitions in '{}'", directory.display()), error)
         })
     }
+}
+
+fn unfit(error: ArrowError) -> Error {
+    Error::compute("keep rows of partitions", error)
 }
 
 #[cfg(test)]

@@ -14,8 +14,8 @@ use super::place::Place;
 use super::position::Position;
 use super::text_content::TextContent;
 use crate::format::{
-    Compression, CsvDecoder, CsvStyle, Decoded, FirstRecord, Format, JsonDecoder, RECORD_BYTES_MAX,
-    RecordEnds, RowDecoder, after_mark, first_record, hint, is_header,
+    CsvDecoder, CsvStyle, Decoded, FirstRecord, Format, JsonDecoder, RECORD_BYTES_MAX, RecordEnds,
+    RowDecoder, after_mark, first_record, hint, is_header,
 };
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
@@ -95,7 +95,7 @@ impl TextFile<'_> {
                 Blocks::of_file(place, meta.clone(), self.options, content)
             }
             TextOrigin::Input(storage, input) => {
-                let compression = self.options.compression.unwrap_or(Compression::None);
+                let compression = self.options.compression_of(&input.to_string());
                 let ends = match self.options.format {
                     Format::Csv => RecordEnds::csv(&self.options.csv),
                     _ => RecordEnds::lines(),

@@ -26,14 +26,14 @@ use crate::{Epoch, Error, Result};
 
 /// The folder of files that have not been committed.
 pub(super) const STAGING: &str = "_staging";
-/// How much a writer holds in memory of all its open files. Beyond it they wait on the disk of the
+/// How much a writer holds in memory of all its open files, at most. Beyond it they wait on the disk of the
 /// machine, half of it at a time: less memory means more ways to the disk, and smaller row groups.
 const HELD_BYTES_MAX: u64 = 32 << 20;
 /// How many files keep their encoders between two writes. With more, rows are gathered first: an encoder takes
 /// more memory and time than the few rows that a batch has for it.
 const ENCODERS_MAX: usize = 64;
-/// How much is gathered then, in bytes.
-const GATHERED_BYTES: usize = 8 << 20;
+/// How much of a partition then waits on the disk until it is encoded, in bytes: each time makes a row group.
+const DEFERRED_BYTES: u64 = 4 << 20;
 /// How many files are ended side by side: with each comes a wait for its store.
 const CLOSED_AT_ONCE: usize = 8;
 
@@ -116,6 +116,7 @@ pub(super) struct TableWriter {
     /// The files that are being written, by folder.
     parts: BTreeMap<String, Part>,
     spool: Spool,
+    held_bytes_max: u64,
     /// Rows that are in no file yet, and their bytes.
     gathered: Vec<RecordBatch>,
     gathered_bytes: usize,
@@ -142,6 +143,7 @@ impl TableWriter {
             names,
             parts: BTreeMap::new(),
             spool: Spool::default(),
+            held_bytes_max: HELD_BYTES_MAX,
             gathered: Vec::new(),
             gathered_bytes: 0,
             closed: Vec::new(),
@@ -161,26 +163,38 @@ impl TableWriter {
             several => concat_batches(&self.schema, several)
                 .map_err(|error| Error::compute("write rows into a table", error))?,
         };
-        for (folder, rows) in self.partitioner.split(&rows)? {
-            self.write_part(folder, &rows).await?;
+        let (folders, batches): (Vec<_>, Vec<_>) =
+            self.partitioner.split(&rows)?.into_iter().unzip();
+        for folder in &folders {
+            if !self.parts.contains_key(folder) {
+                check_folder(self.options.commit.as_ref(), folder)?;
+                let part = self.begin(folder)?;
+                self.parts.insert(folder.clone(), part);
+            }
         }
-        let is_much = self.parts.len() > 1 && self.held_bytes() > HELD_BYTES_MAX;
-        if is_much { self.put_away().await } else { Ok(()) }
+        if self.is_crowded() {
+            let enough = DEFERRED_BYTES.min(self.options.file_bytes);
+            for (folder, rows) in folders.into_iter().zip(self.spool.put_rows(&batches).await?) {
+                if self.parts.get_mut(&folder).is_none_or(|part| part.defer(rows) >= enough) {
+                    self.write_part(folder, None).await?;
+                }
+            }
+        } else {
+            for (folder, rows) in folders.into_iter().zip(batches) {
+                self.write_part(folder, Some(rows)).await?;
+            }
+        }
+        self.put_away().await
     }
 
-    async fn write_part(&mut self, folder: String, rows: &RecordBatch) -> Result<()> {
-        if !self.parts.contains_key(&folder) {
-            check_folder(self.options.commit.as_ref(), &folder)?;
-            let part = self.begin(&folder)?;
-            self.parts.insert(folder.clone(), part);
-        }
+    async fn write_part(&mut self, folder: String, rows: Option<RecordBatch>) -> Result<()> {
         let is_crowded = self.is_crowded();
         let Some(part) = self.parts.get_mut(&folder) else {
             return Err(Error::Internal("a file that was just begun is gone".to_owned()));
         };
         part.write(rows, &self.spool).await?;
         if is_crowded {
-            part.free_encoder()?;
+            part.put_away(&mut self.spool).await?;
         }
         if part.bytes() >= self.options.file_bytes {
             self.close(vec![folder]).await?;
@@ -188,13 +202,16 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Frees half of the memory that files may hold, those first that hold most of it.
+    /// Where files hold too much, frees half of the memory that they may, those first that hold most of it.
     async fn put_away(&mut self) -> Result<()> {
         let mut held = self.held_bytes();
+        if self.parts.len() < 2 || held <= self.held_bytes_max {
+            return Ok(());
+        }
         let mut parts: Vec<_> = self.parts.values_mut().collect();
         parts.sort_by_key(|part| std::cmp::Reverse(part.held_bytes()));
         for part in parts {
-            if held <= HELD_BYTES_MAX / 2 {
+            if held <= self.held_bytes_max / 2 {
                 break;
             }
             held -= part.held_bytes();
@@ -264,7 +281,7 @@ impl SinkWriter for TableWriter {
         // With the texts of rows that were left out, which a view keeps.
         self.gathered_bytes += rows.get_array_memory_size();
         self.gathered.push(rows);
-        let waits = self.is_crowded() && self.gathered_bytes < GATHERED_BYTES;
+        let waits = self.is_crowded() && (self.gathered_bytes as u64) < self.held_bytes_max / 4;
         if waits { Ok(()) } else { self.write_gathered().await }
     }
 
@@ -281,6 +298,10 @@ impl SinkWriter for TableWriter {
             ready.push(Ready::Time(watermark).to_committable());
         }
         Ok(ready)
+    }
+
+    fn limit_memory(&mut self, bytes: usize) {
+        self.held_bytes_max = HELD_BYTES_MAX.min(bytes as u64);
     }
 
     fn memory_bytes(&self) -> usize {
