@@ -4,8 +4,8 @@
 //! in it depends on a process: expressions are DataFusion physical expressions over the columns
 //! of their operator's input, connectors are named with their options.
 
+mod facts;
 mod join;
-mod name;
 mod operator;
 mod order;
 mod over;
@@ -24,6 +24,7 @@ use datafusion::common::JoinType;
 use datafusion::logical_expr::{AggregateUDF, LogicalPlan};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 
+pub use self::facts::Facts;
 pub(crate) use self::join::LOOKUP_TABLE;
 pub use self::join::{ChangelogJoinSpec, LookupJoinSpec};
 pub use self::operator::OperatorSpec;

@@ -106,13 +106,7 @@ fn check_sink(stage: &Stage) -> Result<()> {
 }
 
 fn check_operator(operator: &OperatorNode) -> Result<()> {
-    let ports = match &operator.spec {
-        OperatorSpec::WindowJoin(_)
-        | OperatorSpec::IntervalJoin(_)
-        | OperatorSpec::ChangelogJoin(_)
-        | OperatorSpec::LookupJoin(_) => 2,
-        _ => 1,
-    };
+    let ports = operator.spec.facts().ports;
     ensure(operator.inputs.len() == ports, || {
         format!(
             "operator {} with {} inputs in place of {ports}",

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_engine::connector::SplitState;
-use rainstorm_engine::graph::{
-    AggregatePhase, JobGraph, OperatorNode, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
-};
+use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Error, OperatorId, Result, StageId};
 
@@ -172,35 +170,13 @@ pub(crate) fn stateful(graph: &JobGraph) -> impl Iterator<Item = (OperatorId, &'
         .stages
         .iter()
         .flat_map(|stage| &stage.chain)
-        .filter_map(|node| Some((node.id, state_name(node)?)))
+        .filter(|node| node.spec.facts().state.is_some())
+        .map(|node| (node.id, node.spec.facts().name))
 }
 
 /// Returns the sources.
 pub(crate) fn sources(graph: &JobGraph) -> impl Iterator<Item = &SourceSpec> {
     graph.stages.iter().filter_map(|stage| stage.source.as_ref())
-}
-
-/// Names an operator that keeps state; `None` for one that keeps none.
-fn state_name(node: &OperatorNode) -> Option<&'static str> {
-    match &node.spec {
-        OperatorSpec::Project(_)
-        | OperatorSpec::Filter(_)
-        | OperatorSpec::Unnest(_)
-        | OperatorSpec::ChangelogEncode(_)
-        | OperatorSpec::WindowAssign(_) => None,
-        OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => None,
-        OperatorSpec::SessionAssign(_) => Some("SessionAssign"),
-        OperatorSpec::WindowAggregate(_) => Some("WindowAggregate"),
-        OperatorSpec::GroupAggregate(_) => Some("GroupAggregate"),
-        OperatorSpec::WindowJoin(_) => Some("WindowJoin"),
-        OperatorSpec::IntervalJoin(_) => Some("IntervalJoin"),
-        OperatorSpec::ChangelogJoin(_) => Some("ChangelogJoin"),
-        OperatorSpec::LookupJoin(_) => Some("LookupJoin"),
-        OperatorSpec::OverAggregate(_) => Some("OverAggregate"),
-        OperatorSpec::TopN(_) => Some("TopN"),
-        OperatorSpec::Limit(_) => Some("Limit"),
-        OperatorSpec::Sort(_) => Some("Sort"),
-    }
 }
 
 #[cfg(test)]

@@ -46,31 +46,3 @@ pub enum OperatorSpec {
     /// Emits the rows of an append-only stream in order once it has ended, in one subtask.
     Sort(SortSpec),
 }
-
-impl OperatorSpec {
-    /// Tells whether the watermark of the output follows from the clock, and not from the input's.
-    #[must_use]
-    pub fn follows_clock(&self) -> bool {
-        match self {
-            Self::WindowAssign(window)
-            | Self::WindowAggregate(WindowAggregateSpec { window, .. }) => match window {
-                WindowSpec::ProcessingTime { .. } => true,
-                WindowSpec::EventTime { .. } | WindowSpec::Attached { .. } => false,
-            },
-            Self::Project(_)
-            | Self::Filter(_)
-            | Self::Unnest(_)
-            | Self::ChangelogEncode(_)
-            | Self::SessionAssign(_)
-            | Self::GroupAggregate(_)
-            | Self::WindowJoin(_)
-            | Self::IntervalJoin(_)
-            | Self::ChangelogJoin(_)
-            | Self::LookupJoin(_)
-            | Self::OverAggregate(_)
-            | Self::TopN(_)
-            | Self::Limit(_)
-            | Self::Sort(_) => false,
-        }
-    }
-}

@@ -2,7 +2,7 @@
 
 use datafusion::logical_expr::AggregateUDF;
 
-use super::{AggregateCall, JobGraph, OperatorSpec, SinkTarget};
+use super::{AggregateCall, JobGraph, SinkTarget};
 use crate::StageId;
 
 /// LIMIT and OFFSET of rows that come in any order.
@@ -53,7 +53,7 @@ impl JobGraph {
     #[must_use]
     pub fn shows_order(&self, id: StageId) -> bool {
         let stage = self.stage(id);
-        if let Some(shows) = stage.chain.iter().find_map(|node| shows_order(&node.spec)) {
+        if let Some(shows) = stage.chain.iter().find_map(|node| node.spec.facts().shows_order) {
             return shows;
         }
         let is_client = |sink: &super::SinkSpec| matches!(sink.target, SinkTarget::Client);
@@ -62,30 +62,7 @@ impl JobGraph {
     }
 }
 
-/// Tells whether an operator shows the order of its input; `None` where whoever takes its output
-/// may.
-fn shows_order(spec: &OperatorSpec) -> Option<bool> {
-    match spec {
-        OperatorSpec::Project(_)
-        | OperatorSpec::Filter(_)
-        | OperatorSpec::Unnest(_)
-        | OperatorSpec::ChangelogEncode(_)
-        | OperatorSpec::WindowAssign(_)
-        | OperatorSpec::LookupJoin(_) => None,
-        OperatorSpec::Limit(_) => Some(true),
-        OperatorSpec::WindowAggregate(spec) => Some(spec.aggregates.iter().any(is_by_order)),
-        OperatorSpec::GroupAggregate(spec) => Some(spec.aggregates.iter().any(is_by_order)),
-        OperatorSpec::WindowJoin(_)
-        | OperatorSpec::IntervalJoin(_)
-        | OperatorSpec::ChangelogJoin(_)
-        | OperatorSpec::OverAggregate(_)
-        | OperatorSpec::TopN(_)
-        | OperatorSpec::SessionAssign(_)
-        | OperatorSpec::Sort(_) => Some(false),
-    }
-}
-
-fn is_by_order(call: &AggregateCall) -> bool {
+pub(super) fn is_by_order(call: &AggregateCall) -> bool {
     goes_by_order(&call.function, !call.order_by.is_empty())
 }
 

@@ -69,7 +69,7 @@ impl Chain {
         Ok(Self {
             links,
             subtask: context.subtask,
-            follows_clock: nodes.iter().any(|node| node.spec.follows_clock()),
+            follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
         })
     }
 

@@ -151,7 +151,7 @@ fn stage_lines(stage: &Stage) -> Vec<String> {
             let (left, right) = (window(spec.left_window, left), window(spec.right_window, right));
             let _ = write!(text, "; windows {left} and {right}");
         }
-        if let Some(state) = state_text(&operator.spec) {
+        if let Some(state) = operator.spec.facts().state {
             let _ = write!(text, "; state: {state}");
         }
         lines.push(text);
@@ -423,34 +423,6 @@ fn unguarded<'a>(
     match (case.when_then_expr(), case.else_expr()) {
         ([(when, then)], None) if Some(when) == filter => then,
         _ => argument,
-    }
-}
-
-fn state_text(spec: &OperatorSpec) -> Option<&'static str> {
-    match spec {
-        OperatorSpec::Project(_)
-        | OperatorSpec::Filter(_)
-        | OperatorSpec::Unnest(_)
-        | OperatorSpec::ChangelogEncode(_)
-        | OperatorSpec::WindowAssign(_) => None,
-        OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => None,
-        OperatorSpec::WindowAggregate(_) => Some("open windows"),
-        OperatorSpec::GroupAggregate(_) => Some("every key"),
-        OperatorSpec::WindowJoin(_) | OperatorSpec::SessionAssign(_) => {
-            Some("rows of open windows")
-        }
-        OperatorSpec::IntervalJoin(_) => Some("rows within the interval"),
-        OperatorSpec::ChangelogJoin(_) => Some("every row"),
-        OperatorSpec::LookupJoin(_) => Some("the table"),
-        OperatorSpec::TopN(spec)
-            if spec.input == ChangelogMode::AppendOnly && spec.ranking == Ranking::RowNumber =>
-        {
-            Some("the first rows")
-        }
-        OperatorSpec::TopN(_) | OperatorSpec::OverAggregate(_) => Some("every row"),
-        OperatorSpec::Limit(_) => Some("a count"),
-        OperatorSpec::Sort(spec) if spec.count < u64::MAX => Some("the first rows"),
-        OperatorSpec::Sort(_) => Some("every row"),
     }
 }
 

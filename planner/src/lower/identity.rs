@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::SchemaRef;
 use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::OperatorSpec;
 
 use super::flow::{FlowId, FlowKind, FlowNode, Port};
 use super::signature;
@@ -80,16 +79,7 @@ fn hash_of(text: &str, numbers: impl IntoIterator<Item = u64>) -> u64 {
 }
 
 fn keeps_state(node: &FlowNode) -> bool {
-    !matches!(
-        &node.kind,
-        FlowKind::Operator(
-            OperatorSpec::Project(_)
-                | OperatorSpec::Filter(_)
-                | OperatorSpec::Unnest(_)
-                | OperatorSpec::ChangelogEncode(_)
-                | OperatorSpec::WindowAssign(_)
-        )
-    )
+    !matches!(&node.kind, FlowKind::Operator(spec) if spec.facts().state.is_none())
 }
 
 fn signature_of(node: &FlowNode, nodes: &[FlowNode]) -> String {
