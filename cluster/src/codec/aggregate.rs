@@ -12,7 +12,7 @@ use super::expression::{self, Decoder};
 use super::graph::decode_changelog;
 use super::{indices, missing, schema, to_wire, window};
 
-fn encode_call(call: &AggregateCall) -> Result<proto::AggregateCall> {
+pub(super) fn encode_call(call: &AggregateCall) -> Result<proto::AggregateCall> {
     Ok(proto::AggregateCall {
         function: call.function.name().to_owned(),
         args: expression::encode_all(&call.args)?,
@@ -24,7 +24,10 @@ fn encode_call(call: &AggregateCall) -> Result<proto::AggregateCall> {
     })
 }
 
-fn decode_call(call: &proto::AggregateCall, decoder: Decoder<'_>) -> Result<AggregateCall> {
+pub(super) fn decode_call(
+    call: &proto::AggregateCall,
+    decoder: Decoder<'_>,
+) -> Result<AggregateCall> {
     let function =
         decoder.functions.aggregate_functions().get(&call.function).ok_or_else(|| {
             Error::Invalid(format!("unknown aggregate function {}", call.function))

@@ -13,6 +13,7 @@ mod operator;
 mod order;
 mod over;
 mod query;
+mod running;
 mod schema;
 mod validate;
 mod window;

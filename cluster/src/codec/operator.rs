@@ -10,7 +10,7 @@ use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::operator::Spec;
 
 use super::expression::{self, Decoder};
-use super::{aggregate, indices, join, missing, order, over, schema, to_wire, window};
+use super::{aggregate, indices, join, missing, order, over, running, schema, to_wire, window};
 
 pub(super) fn encode_all(operators: &[OperatorNode]) -> Result<Vec<proto::Operator>> {
     operators.iter().map(encode).collect()
@@ -54,6 +54,7 @@ fn encode_spec(spec: &OperatorSpec) -> Result<Spec> {
         OperatorSpec::Sort(spec) => Spec::Sort(encode_sort(spec)),
         OperatorSpec::TopN(spec) => Spec::TopN(order::encode_top_n(spec)),
         OperatorSpec::OverAggregate(spec) => Spec::OverAggregate(over::encode(spec)?),
+        OperatorSpec::RunningAggregate(spec) => Spec::RunningAggregate(running::encode(spec)?),
     })
 }
 
@@ -113,6 +114,9 @@ fn decode_spec(spec: &Spec, decoder: Decoder<'_>) -> Result<OperatorSpec> {
         }
         Spec::TopN(spec) => OperatorSpec::TopN(order::decode_top_n(spec)),
         Spec::OverAggregate(spec) => OperatorSpec::OverAggregate(over::decode(spec, decoder)?),
+        Spec::RunningAggregate(spec) => {
+            OperatorSpec::RunningAggregate(running::decode(spec, decoder)?)
+        }
     })
 }
 

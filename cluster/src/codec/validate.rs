@@ -137,6 +137,9 @@ fn check_operator(operator: &OperatorNode) -> Result<()> {
         OperatorSpec::OverAggregate(spec) => {
             check_ordered(operator, &spec.keys, &spec.order_by, spec.calls.len())
         }
+        OperatorSpec::RunningAggregate(spec) => {
+            check_ordered(operator, &spec.keys, &spec.order_by, spec.calls.len())
+        }
         OperatorSpec::TopN(spec) => {
             check_ordered(operator, &spec.keys, &spec.order_by, usize::from(spec.numbered))
         }

@@ -80,6 +80,10 @@ impl OperatorSpec {
                 Facts::keeping("TopN", first_or_all(is_short))
             }
             Self::OverAggregate(_) => Facts::keeping("OverAggregate", "every row"),
+            Self::RunningAggregate(spec) => {
+                Facts::keeping("RunningAggregate", "a frame of every key")
+                    .by_order(spec.order_by.is_empty())
+            }
             Self::Limit(_) => Facts::keeping("Limit", "a count").by_order(true),
             Self::Sort(spec) => Facts::keeping("Sort", first_or_all(spec.count < u64::MAX)),
         }

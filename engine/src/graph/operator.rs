@@ -6,8 +6,8 @@ use datafusion::physical_expr::PhysicalExpr;
 
 use super::{
     ChangelogJoinSpec, GroupAggregateSpec, IntervalJoinSpec, LimitSpec, LookupJoinSpec,
-    OverAggregateSpec, SessionAssignSpec, SortSpec, TopNSpec, UnnestSpec, WindowAggregateSpec,
-    WindowJoinSpec, WindowSpec,
+    OverAggregateSpec, RunningAggregateSpec, SessionAssignSpec, SortSpec, TopNSpec, UnnestSpec,
+    WindowAggregateSpec, WindowJoinSpec, WindowSpec,
 };
 
 /// What an operator does. Expressions and column indices refer to its input's columns.
@@ -39,6 +39,8 @@ pub enum OperatorSpec {
     LookupJoin(LookupJoinSpec),
     /// Computes functions OVER the rows of each key, and emits changes.
     OverAggregate(OverAggregateSpec),
+    /// Computes functions OVER the rows before each row of an append-only stream, and emits each once.
+    RunningAggregate(RunningAggregateSpec),
     /// Passes on the first rows of each key, and emits changes.
     TopN(TopNSpec),
     /// Passes on the first rows of an append-only stream, in one subtask.

@@ -10,6 +10,7 @@ use super::local_window_aggregate::LocalWindowAggregate;
 use super::lookup_join::LookupJoin;
 use super::over_aggregate::OverAggregate;
 use super::project::Project;
+use super::running_aggregate::RunningAggregate;
 use super::session_assign::SessionAssign;
 use super::sort::Sort;
 use super::top_n::TopN;
@@ -49,6 +50,9 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::ChangelogJoin(spec) => Box::new(ChangelogJoin::new(spec, node, context)?),
         OperatorSpec::LookupJoin(spec) => Box::new(LookupJoin::new(spec, node, context)?),
         OperatorSpec::OverAggregate(spec) => Box::new(OverAggregate::new(spec, node, context)?),
+        OperatorSpec::RunningAggregate(spec) => {
+            Box::new(RunningAggregate::new(spec, node, context)?)
+        }
         OperatorSpec::TopN(spec) => Box::new(TopN::new(spec, node, context)?),
         OperatorSpec::Limit(spec) => Box::new(Limit::new(*spec)),
         OperatorSpec::Sort(spec) => Box::new(Sort::new(spec, &node.inputs[0])?),

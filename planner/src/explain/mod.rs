@@ -12,8 +12,8 @@ use rainstorm_engine::function::aggregate_name;
 use rainstorm_engine::graph::{
     AggregateCall, AggregatePhase, ChangelogJoinSpec, ChangelogMode, Edge, Emit, IntervalJoinSpec,
     JobGraph, LimitSpec, OperatorSpec, OverAggregateSpec, OverCall, Partitioning, Ranking,
-    SinkTarget, SortKey, SortSpec, SourceSpec, Stage, TopNSpec, WindowAggregateSpec,
-    WindowJoinSpec, WindowSpec,
+    RunningAggregateSpec, SinkTarget, SortKey, SortSpec, SourceSpec, Stage, TopNSpec,
+    WindowAggregateSpec, WindowJoinSpec, WindowSpec,
 };
 use rainstorm_engine::wording::{describe_ms, expression_sql as sql, with_sql_types};
 
@@ -249,6 +249,7 @@ fn operator_text(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         ),
         OperatorSpec::TopN(spec) => top_n_text(spec, input),
         OperatorSpec::OverAggregate(spec) => over_text(spec, input),
+        OperatorSpec::RunningAggregate(spec) => running_text(spec, input),
         OperatorSpec::Limit(spec) => limit_text(*spec),
         OperatorSpec::Sort(spec) => sort_text(spec, input),
     }
@@ -300,6 +301,17 @@ fn over_text(spec: &OverAggregateSpec, input: &SchemaRef) -> String {
     let (keys, order) = (names(&spec.keys, input), order_text(&spec.order_by, input));
     let calls = list(spec.calls.iter().map(call));
     format!("OverAggregate: keys [{keys}], ordered by [{order}], [{calls}]{how}")
+}
+
+fn running_text(spec: &RunningAggregateSpec, input: &SchemaRef) -> String {
+    let order = if spec.order_by.is_empty() {
+        "arrival".to_owned()
+    } else {
+        format!("[{}]", order_text(&spec.order_by, input))
+    };
+    let calls =
+        list(spec.calls.iter().map(|it| format!("{} {}", call_text(&it.aggregate), it.frame)));
+    format!("RunningAggregate: keys [{}], ordered by {order}, [{calls}]", names(&spec.keys, input))
 }
 
 fn sort_text(spec: &SortSpec, input: &SchemaRef) -> String {

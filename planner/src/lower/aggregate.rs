@@ -143,7 +143,7 @@ impl Lowering<'_> {
         Ok(Prepared { input, keys, calls, window })
     }
 
-    fn call(
+    pub(super) fn call(
         &self,
         call: &AggregateFunction,
         output: FieldRef,

@@ -7,6 +7,7 @@ mod flow;
 mod identity;
 mod join;
 mod join_words;
+mod ordered;
 mod over;
 mod relation;
 mod scan;

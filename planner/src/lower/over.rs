@@ -8,14 +8,15 @@ use datafusion::error::Result;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::{Expr, Window};
 use rainstorm_engine::graph::{
-    ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, SortKey,
+    ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, RunningAggregateSpec,
+    RunningCall,
 };
 use rainstorm_engine::wording::with_sql_types;
 
-use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
-use super::relation::{Place, Relation};
+use super::ordered::Ordered;
+use super::relation::Relation;
 use super::{Lowering, Share};
-use crate::stream::{Derived, unaliased};
+use crate::stream::{Derived, Running, unaliased};
 
 impl Lowering<'_> {
     pub(super) fn over(
@@ -32,41 +33,26 @@ impl Lowering<'_> {
         if calls.iter().any(|call| (&call.params.partition_by, &call.params.order_by) != by) {
             return internal_err!("a window with several orders");
         }
-        if self.share == Share::Best && node.properties.bounded {
+        let running = Running::of(window, &below.properties);
+        let is_by_arrival = running.as_ref().is_some_and(|it| it.order_by.is_empty());
+        if self.share == Share::Best && node.properties.bounded && !is_by_arrival {
             // Batch computes it once as well, and spares the bytes by which rows are kept in order.
             return self.refuse(node.plan);
         }
-        let input = self.lower(below)?.assign_windows(&mut self.flow)?;
-        let schema = window.input.schema();
-        let order_by = first.order_by.iter().map(|sort| &sort.expr);
-        let columns = first.partition_by.iter().chain(order_by);
-        let columns = columns.map(|expr| self.ordering_column(&input, schema, expr));
-        let columns = columns.collect::<Result<Vec<_>>>()?;
-        let (input, places) = input.compact(&mut self.flow, &columns)?;
-        let (keys, ordered) = places.split_at(first.partition_by.len());
-        let order_by = first.order_by.iter().zip(ordered).map(|(sort, column)| SortKey {
-            column: *column,
-            descending: !sort.asc,
-            nulls_first: sort.nulls_first,
-        });
-        let order_by = order_by.collect();
-        let outputs = &window.schema.fields()[schema.fields().len()..];
+        let outputs = &window.schema.fields()[window.input.schema().fields().len()..];
+        if let Some(running) = running {
+            return self.running(running, &first.partition_by, outputs, below);
+        }
+        let Ordered { input, keys, order_by } =
+            self.ordered(below, &first.partition_by, &first.order_by)?;
         let calls = calls.into_iter().zip(outputs);
         let calls = calls.map(|(call, output)| self.over_call(call, output, &input, window));
         let calls = calls.collect::<Result<Vec<_>>>()?;
         let changelog = node.properties.changes;
         let emit = if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final };
-        let mut fields = input.schema(&self.flow)?.fields().to_vec();
         if !node.properties.bounded {
-            self.warn_of_over(keys, &fields);
+            self.warn_of_over(&keys, &input.schema(&self.flow)?.fields().clone());
         }
-        let mut columns = input.columns.clone();
-        columns.extend((0..calls.len()).map(|call| Place::Node(fields.len() + call)));
-        fields.extend(calls.iter().map(|call| Arc::clone(&call.output)));
-        let keys = keys.to_vec();
-        let keyed = !keys.is_empty();
-        let distribution =
-            if keyed { Distribution::Keys(keys.clone()) } else { Distribution::Single };
         let spec = OverAggregateSpec {
             keys: keys.clone(),
             order_by,
@@ -74,15 +60,40 @@ impl Lowering<'_> {
             input: below.properties.changes,
             emit,
         };
-        let node = self.flow.add(FlowNode {
-            kind: FlowKind::Operator(OperatorSpec::OverAggregate(spec)),
-            ports: vec![Port { from: input.nodes, distribution }],
-            schema: schema_of(fields),
-            changelog,
-            parallelism: if keyed { self.parallelism } else { 1 },
-            partitioned: keyed.then_some(keys),
-        });
-        Ok(Relation { nodes: vec![node], columns, pending: None })
+        self.append_by_keys(input, &keys, OperatorSpec::OverAggregate(spec), outputs, changelog)
+    }
+
+    fn running(
+        &mut self,
+        running: Running,
+        keys: &[Expr],
+        outputs: &[FieldRef],
+        below: &Derived<'_>,
+    ) -> Result<Relation> {
+        if !below.properties.bounded && !keys.is_empty() && self.settings.state_ttl.is_none() {
+            let warning = "RunningAggregate keeps every key for ever; set 'table.exec.state.ttl' to drop those not seen for long";
+            self.warn(warning.to_owned());
+        }
+        let Ordered { input, keys, order_by } = self.ordered(below, keys, &running.order_by)?;
+        let calls =
+            running.calls.into_iter().zip(outputs).map(|((call, frame, default), output)| {
+                let aggregate =
+                    self.call(&call, Arc::clone(output), &input, below.plan.schema())?;
+                let default = default.map(|it| it.cast_to(output.data_type())).transpose()?;
+                Ok(RunningCall { aggregate, frame, default })
+            });
+        let spec = RunningAggregateSpec {
+            keys: keys.clone(),
+            order_by,
+            calls: calls.collect::<Result<_>>()?,
+        };
+        self.append_by_keys(
+            input,
+            &keys,
+            OperatorSpec::RunningAggregate(spec),
+            outputs,
+            ChangelogMode::AppendOnly,
+        )
     }
 
     fn warn_of_over(&mut self, keys: &[usize], fields: &[FieldRef]) {

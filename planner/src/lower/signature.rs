@@ -9,8 +9,8 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_engine::graph::{
-    AggregateCall, AggregatePhase, ChangelogMode, Emit, OperatorSpec, Ranking, SortKey, TopNSpec,
-    Window, WindowSpec,
+    AggregateCall, AggregatePhase, ChangelogMode, Emit, OperatorSpec, Ranking,
+    RunningAggregateSpec, SortKey, TopNSpec, Window, WindowSpec,
 };
 use rainstorm_engine::wording::expression_sql;
 
@@ -76,6 +76,7 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
             // What is kept does not depend on what is computed of it.
             vec!["over".to_owned(), how, all(&spec.keys), order(&spec.order_by, &left)]
         }
+        OperatorSpec::RunningAggregate(spec) => running(spec, &left),
         OperatorSpec::TopN(spec) => top_n(spec, &left),
         OperatorSpec::Limit(spec) => vec![format!("limit {} {}", spec.offset, spec.count)],
         OperatorSpec::Sort(spec) => {
@@ -83,6 +84,20 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         }
     };
     parts.join("; ")
+}
+
+fn running(spec: &RunningAggregateSpec, column: &dyn Fn(&usize) -> String) -> Vec<String> {
+    let calls = spec.calls.iter().map(|it| {
+        format!(
+            "{} {} {:?} {}",
+            call(&it.aggregate),
+            it.frame.is_range,
+            it.frame.start,
+            it.frame.end
+        )
+    });
+    let keys = spec.keys.iter().map(column).collect::<Vec<_>>().join(",");
+    ["running".to_owned(), keys, order(&spec.order_by, column)].into_iter().chain(calls).collect()
 }
 
 fn top_n(spec: &TopNSpec, column: &dyn Fn(&usize) -> String) -> Vec<String> {

@@ -7,12 +7,12 @@ use datafusion::common::DFSchemaRef;
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::PhysicalExpr;
-use rainstorm_engine::graph::{ChangelogMode, Emit, OperatorSpec, SortKey, TopNSpec};
+use rainstorm_engine::graph::{ChangelogMode, Emit, OperatorSpec, TopNSpec};
 use rainstorm_engine::wording::with_sql_types;
 
 use super::Lowering;
-use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
-use super::relation::{Place, Relation, field_of};
+use super::ordered::Ordered;
+use super::relation::{Relation, field_of};
 use crate::stream::{Derived, State, TopN, unaliased};
 
 impl Lowering<'_> {
@@ -22,23 +22,11 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let input = self.lower(below)?.assign_windows(&mut self.flow)?;
-        let schema = top.input.schema();
-        let order_by = top.order_by.iter().map(|sort| &sort.expr);
-        let columns = top.keys.iter().chain(order_by);
-        let columns = columns.map(|expr| self.ordering_column(&input, schema, expr));
-        let columns = columns.collect::<Result<Vec<_>>>()?;
-        let (input, places) = input.compact(&mut self.flow, &columns)?;
-        let (keys, ordered) = places.split_at(top.keys.len());
-        let order_by = top.order_by.iter().zip(ordered).map(|(sort, column)| SortKey {
-            column: *column,
-            descending: !sort.asc,
-            nulls_first: sort.nulls_first,
-        });
+        let Ordered { input, keys, order_by } = self.ordered(below, &top.keys, &top.order_by)?;
         let changelog = node.properties.changes;
         let spec = TopNSpec {
-            keys: keys.to_vec(),
-            order_by: order_by.collect(),
+            keys: keys.clone(),
+            order_by,
             ranking: top.ranking,
             offset: top.offset,
             last: top.last,
@@ -47,24 +35,13 @@ impl Lowering<'_> {
             emit: if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
         };
         self.warn_of_rows(&spec, node, &input)?;
-        let mut fields = input.schema(&self.flow)?.fields().to_vec();
-        let mut columns = input.columns.clone();
-        if let Some(number) = &top.number {
-            columns.push(Place::Node(fields.len()));
-            fields.push(Arc::clone(number));
-        }
-        let keyed = !keys.is_empty();
-        let distribution =
-            if keyed { Distribution::Keys(keys.to_vec()) } else { Distribution::Single };
-        let node = self.flow.add(FlowNode {
-            kind: FlowKind::Operator(OperatorSpec::TopN(spec)),
-            ports: vec![Port { from: input.nodes, distribution }],
-            schema: schema_of(fields),
+        self.append_by_keys(
+            input,
+            &keys,
+            OperatorSpec::TopN(spec),
+            top.number.as_slice(),
             changelog,
-            parallelism: if keyed { self.parallelism } else { 1 },
-            partitioned: keyed.then(|| keys.to_vec()),
-        });
-        Ok(Relation { nodes: vec![node], columns, pending: None })
+        )
     }
 
     /// Makes a column for what rows are divided or ordered by.

@@ -2,7 +2,7 @@
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result as DataFusionResult;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan, Window};
 use rainstorm_engine::connector::comes_once;
 use sqlparser::tokenizer::Span;
 
@@ -11,6 +11,7 @@ use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::lower::Share;
 use crate::settings::RuntimeMode;
+use crate::stream::{Results, derive, is_arrival, unaliased};
 
 /// A plan for either engine.
 #[derive(Debug)]
@@ -54,12 +55,26 @@ impl Inputs {
                     None => inputs.are_files = false,
                 },
                 LogicalPlan::Extension(_) => inputs.are_files = false,
+                LogicalPlan::Window(window) if goes_by_arrival(window)? => inputs.are_files = false,
                 _ => {}
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
         Ok(inputs)
     }
+}
+
+/// Tells whether rows are ordered by processing time: in batch all have the same.
+fn goes_by_arrival(window: &Window) -> DataFusionResult<bool> {
+    let Some(Expr::WindowFunction(call)) = window.window_expr.first().map(unaliased) else {
+        return Ok(false);
+    };
+    let input = derive(&window.input, Results::Changes)?.properties;
+    Ok(call
+        .params
+        .order_by
+        .iter()
+        .any(|sort| is_arrival(&sort.expr, window.input.schema(), &input)))
 }
 
 /// Tells whether a node has totals or values of queries: in a stream each change of these touches all rows.

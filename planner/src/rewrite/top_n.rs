@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::graph::{ChangelogMode, Ranking};
 
-use crate::stream::{Results, TopN, derive, node_of, plan_of, unaliased};
+use crate::stream::{Results, Running, TopN, derive, node_of, plan_of, unaliased};
 
 /// Makes a node for the first rows of filters on ROW_NUMBER, RANK or DENSE_RANK, and of LIMIT where rows
 /// never end.
@@ -21,7 +21,7 @@ use crate::stream::{Results, TopN, derive, node_of, plan_of, unaliased};
 /// Where a table's options are refused.
 pub(super) fn of_plan(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up(|plan| match plan {
-        LogicalPlan::Filter(filter) => of_filter(filter),
+        LogicalPlan::Filter(filter) => of_filter(filter, results),
         LogicalPlan::Limit(limit) => of_limit(limit, results),
         other => Ok(Transformed::no(other)),
     })?;
@@ -98,7 +98,7 @@ pub(crate) fn first_rows(
     Ok(plan_of(TopN::try_new(input, (Vec::new(), order_by), Ranking::RowNumber, bounds, None)?))
 }
 
-fn of_filter(filter: Filter) -> Result<Transformed<LogicalPlan>> {
+fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan>> {
     let (window, columns) = match filter.input.as_ref() {
         LogicalPlan::Window(window) => (window, None),
         // Columns that are passed on, and no others.
@@ -126,7 +126,7 @@ fn of_filter(filter: Filter) -> Result<Transformed<LogicalPlan>> {
             None => rest.push(condition),
         }
     }
-    if last == u64::MAX {
+    if last == u64::MAX || is_counted(window, results)? {
         return Ok(Transformed::no(LogicalPlan::Filter(filter)));
     }
     let Expr::WindowFunction(call) = unaliased(&window.window_expr[0]) else {
@@ -145,6 +145,14 @@ fn of_filter(filter: Filter) -> Result<Transformed<LogicalPlan>> {
         Some(rest) => LogicalPlan::Filter(Filter::try_new(rest, Arc::new(plan))?),
         None => plan,
     }))
+}
+
+/// Tells whether the first rows are better found by counting, which takes none back: by arrival, and by event time
+/// where updates are not taken.
+fn is_counted(window: &Window, results: Results) -> Result<bool> {
+    let input = derive(&window.input, results)?.properties;
+    let may_wait = results == Results::Final && !input.bounded;
+    Ok(Running::of(window, &input).is_some_and(|running| running.order_by.is_empty() || may_wait))
 }
 
 /// Returns how rows are numbered, and the column with the number, where nothing else is computed.

@@ -12,6 +12,7 @@ mod check;
 mod interval;
 mod join;
 mod nodes;
+mod over;
 mod property;
 mod rules;
 mod session;
@@ -29,6 +30,7 @@ pub(crate) use join::{JoinMethod, WindowPairs, as_of, conditions, is_lookup};
 pub(crate) use nodes::{
     TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, describe_window, node_of, plan_of,
 };
+pub(crate) use over::{Running, is_arrival};
 pub(crate) use property::{
     Domain, OutputWatermark, Properties, Results, State, TimeColumn, WindowPart,
 };

@@ -3,10 +3,9 @@
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan, Union, Unnest};
-use rainstorm_engine::graph::ChangelogMode;
 
-use super::property::{OutputWatermark, Properties, Results, State, TimeColumn, together};
-use super::{aggregate, join, nodes};
+use super::property::{OutputWatermark, Properties, Results, TimeColumn, together};
+use super::{aggregate, join, nodes, over};
 use crate::analysis::describe;
 use crate::catalog::CatalogTable;
 
@@ -41,7 +40,7 @@ pub(super) fn properties(
         },
         LogicalPlan::Union(union) => united(union, inputs),
         LogicalPlan::Unnest(unnest) => unnested(unnest, only(inputs)?),
-        LogicalPlan::Window(_) => over(columns, only(inputs)?),
+        LogicalPlan::Window(window) => over::properties(window, only(inputs)?),
         LogicalPlan::Extension(extension) => nodes::properties(extension, inputs, results)?,
         // Nothing of these is done to streams, or nothing of time survives them.
         LogicalPlan::Distinct(Distinct::On(_))
@@ -71,16 +70,6 @@ fn is_bounded(table: &TableScan) -> Result<bool> {
     match CatalogTable::definition_of(&table.source) {
         Some(definition) => Ok(describe(definition)?.bounded),
         None => Ok(true),
-    }
-}
-
-/// A row that comes may change what was computed of others. Of rows that end it is computed once.
-fn over(columns: usize, input: &Properties) -> Properties {
-    Properties {
-        changes: if input.bounded { ChangelogMode::AppendOnly } else { ChangelogMode::Retract },
-        upsert_keys: input.upsert_keys.clone(),
-        state: State::EveryRow,
-        ..Properties::plain(columns, input.bounded)
     }
 }
 
@@ -129,7 +118,7 @@ pub(crate) fn unaliased(expr: &Expr) -> &Expr {
 }
 
 /// Tells whether an expression is PROCTIME().
-fn is_processing_time(expr: &Expr) -> bool {
+pub(super) fn is_processing_time(expr: &Expr) -> bool {
     matches!(unaliased(expr), Expr::ScalarFunction(call)
         if call.func.name().eq_ignore_ascii_case("proctime"))
 }

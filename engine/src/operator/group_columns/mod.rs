@@ -8,6 +8,7 @@ mod distinct;
 mod edge;
 mod exact;
 mod extreme;
+mod framed;
 mod moments;
 mod ordered;
 mod other;
@@ -22,18 +23,19 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, Int64Array, ListArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::{
-    DataType, Decimal128Type, Field, Float64Type, Int32Type, Int64Type, SchemaRef,
+    DataType, Decimal128Type, Field, Fields, Float64Type, Int32Type, Int64Type, SchemaRef,
 };
 
 use super::aggregate::Aggregate;
 use crate::function::aggregate_name;
-use crate::graph::{AggregateCall, ChangelogMode};
+use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use crate::state::pages::Pages;
 use crate::{Error, Result};
 use count::Count;
 use distinct::Distinct;
 use edge::Edge;
 use extreme::Extreme;
+use framed::Framed;
 use moments::{Moments, Statistic};
 use ordered::Ordered;
 use other::Other;
@@ -117,6 +119,19 @@ pub(super) fn column(
     }
 }
 
+/// Puts a frame around the column of an aggregate, which can take rows back where the frame has a start.
+///
+/// # Errors
+/// `Invalid` where arguments of these types cannot be kept.
+pub(super) fn framed(
+    inner: Box<dyn Column>,
+    kinds: &[DataType],
+    frame: RunningFrame,
+) -> Result<Box<dyn Column>> {
+    let several = (kinds.len() > 1).then(|| values::fields(kinds.iter().cloned()));
+    make(kinds, Shape::Framed(several, frame, inner))
+}
+
 /// What is kept of the values that an aggregate sees.
 enum Shape {
     /// The least or greatest.
@@ -127,6 +142,8 @@ enum Shape {
     Edge { last: bool, nulls: bool },
     /// All, with their counts; the column gets each value once.
     Distinct(Box<dyn Column>),
+    /// Those that will enter or leave a frame.
+    Framed(Option<Fields>, RunningFrame, Box<dyn Column>),
 }
 
 fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
@@ -136,6 +153,9 @@ fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
             Shape::Ordered(better) => Box::new(Ordered::new(values, better)),
             Shape::Edge { last, nulls } => Box::new(Edge::new(values, last, nulls)),
             Shape::Distinct(column) => Box::new(Distinct::new(values, column)),
+            Shape::Framed(fields, frame, column) => {
+                Box::new(Framed::new(values, fields, frame, column))
+            }
         }
     }
     // Few types are compiled in, since each is compiled for every shape.

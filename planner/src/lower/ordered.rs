@@ -1,0 +1,67 @@
+//! What operators have in common that take the rows of each key and append columns to them.
+
+use arrow::datatypes::FieldRef;
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, SortExpr};
+use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SortKey};
+
+use super::Lowering;
+use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
+use super::relation::{Place, Relation};
+use crate::stream::Derived;
+
+/// Rows with columns for what they are divided and ordered by.
+pub(super) struct Ordered {
+    pub(super) input: Relation,
+    pub(super) keys: Vec<usize>,
+    pub(super) order_by: Vec<SortKey>,
+}
+
+impl Lowering<'_> {
+    pub(super) fn ordered(
+        &mut self,
+        below: &Derived<'_>,
+        keys: &[Expr],
+        order_by: &[SortExpr],
+    ) -> Result<Ordered> {
+        let input = self.lower(below)?.assign_windows(&mut self.flow)?;
+        let schema = below.plan.schema();
+        let columns = keys.iter().chain(order_by.iter().map(|sort| &sort.expr));
+        let columns = columns
+            .map(|expr| self.ordering_column(&input, schema, expr))
+            .collect::<Result<Vec<_>>>()?;
+        let (input, places) = input.compact(&mut self.flow, &columns)?;
+        let (keys, ordered) = places.split_at(keys.len());
+        let order_by = order_by.iter().zip(ordered).map(|(sort, column)| SortKey {
+            column: *column,
+            descending: !sort.asc,
+            nulls_first: sort.nulls_first,
+        });
+        Ok(Ordered { input, keys: keys.to_vec(), order_by: order_by.collect() })
+    }
+
+    /// Adds such an operator.
+    pub(super) fn append_by_keys(
+        &mut self,
+        input: Relation,
+        keys: &[usize],
+        spec: OperatorSpec,
+        added: &[FieldRef],
+        changelog: ChangelogMode,
+    ) -> Result<Relation> {
+        let fields = [&input.schema(&self.flow)?.fields()[..], added].concat();
+        let mut columns = input.columns;
+        columns.extend((fields.len() - added.len()..fields.len()).map(Place::Node));
+        let partitioned = (!keys.is_empty()).then(|| keys.to_vec());
+        let distribution = partitioned.clone().map_or(Distribution::Single, Distribution::Keys);
+        let node = self.flow.add(FlowNode {
+            kind: FlowKind::Operator(spec),
+            ports: vec![Port { from: input.nodes, distribution }],
+            schema: schema_of(fields),
+            changelog,
+            parallelism: if keys.is_empty() { 1 } else { self.parallelism },
+            partitioned,
+        });
+        Ok(Relation { nodes: vec![node], columns, pending: None })
+    }
+}

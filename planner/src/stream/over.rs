@@ -1,0 +1,158 @@
+//! Functions OVER rows: which of them emit each row once.
+
+use arrow::datatypes::DataType;
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::functions_aggregate::count::count_udaf;
+use datafusion::functions_aggregate::first_last::{first_value_udaf, last_value_udaf};
+use datafusion::functions_aggregate::min_max::max_udaf;
+use datafusion::logical_expr::expr::{
+    AggregateFunction, NullTreatment, WindowFunction, WindowFunctionParams,
+};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable, SortExpr, Window, WindowFrameBound, WindowFrameUnits,
+    WindowFunctionDefinition, lit,
+};
+use rainstorm_engine::graph::{ChangelogMode, RunningFrame};
+
+use super::property::{OutputWatermark, Properties, State, TimeColumn};
+use super::rules::{column_of, is_processing_time, unaliased};
+
+/// Calls over insertions in the order of a time, whose frames do not reach beyond their row.
+pub(crate) struct Running {
+    /// Empty where rows are taken as they arrive.
+    pub(crate) order_by: Vec<SortExpr>,
+    /// Each as an aggregate of a frame, with what it is before that has rows.
+    pub(crate) calls: Vec<(AggregateFunction, RunningFrame, Option<ScalarValue>)>,
+}
+
+impl Running {
+    /// Recognises them. Distances are right once types are coerced.
+    pub(crate) fn of(window: &Window, input: &Properties) -> Option<Self> {
+        let calls = window.window_expr.iter().map(|expr| match unaliased(expr) {
+            Expr::WindowFunction(call) => Some(&**call),
+            _ => None,
+        });
+        let (calls, schema) = (calls.collect::<Option<Vec<_>>>()?, window.input.schema());
+        let mut order_by = calls.first()?.params.order_by.clone();
+        let time = order_by
+            .first_mut()
+            .filter(|it| it.asc && input.changes == ChangelogMode::AppendOnly)?;
+        time.expr = uncounted(&time.expr, schema).clone();
+        if is_arrival(&time.expr, schema, input) {
+            order_by.clear();
+        } else {
+            input.times[column_of(&time.expr, schema)?]?
+                .above_watermark()
+                .and(input.watermark.domain())?;
+        }
+        Some(Self { order_by, calls: calls.into_iter().map(as_aggregate).collect::<Option<_>>()? })
+    }
+}
+
+/// Tells whether ordering by an expression is ordering by arrival.
+pub(crate) fn is_arrival(expr: &Expr, schema: &DFSchema, input: &Properties) -> bool {
+    is_processing_time(expr)
+        || column_of(expr, schema).is_some_and(|it| input.times[it] == Some(TimeColumn::Processing))
+}
+
+/// Returns the time that a RANGE with distances has made a number of.
+fn uncounted<'a>(key: &'a Expr, schema: &DFSchema) -> &'a Expr {
+    let Expr::Cast(cast) = unaliased(key) else { return key };
+    match key.get_type(schema).ok() {
+        Some(DataType::Int64 | DataType::Decimal128(_, 0)) => uncounted(&cast.expr, schema),
+        same if same == cast.expr.get_type(schema).ok() => uncounted(&cast.expr, schema),
+        _ => key,
+    }
+}
+
+fn as_aggregate(
+    call: &WindowFunction,
+) -> Option<(AggregateFunction, RunningFrame, Option<ScalarValue>)> {
+    let params = &call.params;
+    let of = |function, args| {
+        AggregateFunction::new_udf(
+            function,
+            args,
+            params.distinct,
+            params.filter.clone(),
+            Vec::new(),
+            params.null_treatment,
+        )
+    };
+    let rows = |start, end| RunningFrame { is_range: false, start, end };
+    let function = match (&call.fun, call.fun.name()) {
+        (WindowFunctionDefinition::AggregateUDF(function), _) => function.clone(),
+        (_, "first_value") => first_value_udaf(),
+        (_, "last_value") => last_value_udaf(),
+        (_, "row_number") => {
+            return Some((of(count_udaf(), vec![lit(1_i64)]), rows(None, 0), None));
+        }
+        (_, "lag") if params.null_treatment != Some(NullTreatment::IgnoreNulls) => {
+            let (value, rest) = params.args.split_first()?;
+            let rest =
+                rest.iter().map(|it| unaliased(it).as_literal()).collect::<Option<Vec<_>>>()?;
+            let distance = rest.first().map_or(Some(1), |it| whole(it))?;
+            return Some((
+                of(max_udaf(), vec![value.clone()]),
+                rows(Some(distance), distance),
+                rest.get(1).copied().cloned(),
+            ));
+        }
+        _ => return None,
+    };
+    Some((of(function, params.args.clone()), frame_of(params)?, None))
+}
+
+fn frame_of(params: &WindowFunctionParams) -> Option<RunningFrame> {
+    let frame = &params.window_frame;
+    let distance = |bound: &WindowFrameBound| match bound {
+        WindowFrameBound::CurrentRow => Some(0),
+        _ if frame.units == WindowFrameUnits::Groups => None,
+        // As it is written, in a plan that is only bound.
+        WindowFrameBound::Preceding(ScalarValue::Utf8(_)) => Some(0),
+        WindowFrameBound::Preceding(distance) => whole(distance),
+        WindowFrameBound::Following(_) => None,
+    };
+    let start =
+        if frame.start_bound.is_unbounded() { None } else { Some(distance(&frame.start_bound)?) };
+    let is_range = frame.units != WindowFrameUnits::Rows;
+    // Rows leave a range by their time alone.
+    let is_by_time = !is_range || start.is_none() || params.order_by.len() == 1;
+    is_by_time.then_some(RunningFrame { is_range, start, end: distance(&frame.end_bound)? })
+}
+
+fn whole(value: &ScalarValue) -> Option<i64> {
+    let number = value.data_type().is_numeric().then(|| value.cast_to(&DataType::Int64))?;
+    i64::try_from(number.ok()?).ok().filter(|number| *number >= 0)
+}
+
+/// Unless calls are [running](Running), a row that comes may change what was computed of others. Of rows that end it
+/// is computed once then.
+pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
+    let columns = window.schema.fields().len();
+    let Some(running) = Running::of(window, input) else {
+        return Properties {
+            changes: if input.bounded { ChangelogMode::AppendOnly } else { ChangelogMode::Retract },
+            upsert_keys: input.upsert_keys.clone(),
+            state: State::EveryRow,
+            ..Properties::plain(columns, input.bounded)
+        };
+    };
+    let mut known = Properties { state: State::EveryKey, ..input.passed() };
+    known.times.resize(columns, None);
+    if let Some(time) =
+        running.order_by.first().and_then(|it| column_of(&it.expr, window.input.schema()))
+    {
+        known.waits = true;
+        // Other times may pass while a row waits, and a window's own time lies before its end.
+        for (column, other) in known.times.iter_mut().enumerate() {
+            *other = other.filter(|other| column == time || *other == TimeColumn::Processing);
+            *other = other
+                .filter(|other| !matches!(other, TimeColumn::Window(super::WindowPart::End, _)));
+        }
+        if let OutputWatermark::Passes(domain) = known.watermark {
+            known.watermark = OutputWatermark::Delayed(domain);
+        }
+    }
+    known
+}
