@@ -40,6 +40,8 @@ pub(super) fn encode_top_n(spec: &TopNSpec) -> proto::TopN {
         numbered: spec.numbered,
         retracts: spec.input == ChangelogMode::Retract,
         r#final: spec.emit == Emit::Final,
+        window: spec.window.map(|(column, _)| column as u32),
+        over_after_ms: spec.window.map_or(0, |(_, after_ms)| after_ms),
     }
 }
 
@@ -57,5 +59,6 @@ pub(super) fn decode_top_n(spec: &proto::TopN) -> TopNSpec {
         numbered: spec.numbered,
         input: decode_changelog(spec.retracts),
         emit: if spec.r#final { Emit::Final } else { Emit::Changes },
+        window: spec.window.map(|column| (column as usize, spec.over_after_ms)),
     }
 }

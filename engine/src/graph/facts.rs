@@ -74,6 +74,7 @@ impl OperatorSpec {
             Self::LookupJoin(_) => {
                 Facts { shows_order: None, ..Facts::join("LookupJoin", "the table") }
             }
+            Self::TopN(spec) if spec.window.is_some() => Facts::keeping("TopN", "open windows"),
             Self::TopN(spec) => {
                 let is_short =
                     spec.input == ChangelogMode::AppendOnly && spec.ranking == Ranking::RowNumber;

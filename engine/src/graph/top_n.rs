@@ -22,6 +22,9 @@ pub struct TopNSpec {
     pub input: ChangelogMode,
     /// When rows are emitted: as they change, or at the end.
     pub emit: Emit,
+    /// A key that is a time of a window, and by how many ms the watermark has to be beyond it until the window is over.
+    /// Its final rows are emitted then, and forgotten.
+    pub window: Option<(usize, i64)>,
 }
 
 /// How rows are numbered within their key.

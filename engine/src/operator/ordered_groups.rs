@@ -197,6 +197,16 @@ impl OrderedGroups {
     /// Drops groups that were not used for long, where it is time to look for them.
     pub(super) fn sweep(&mut self, now: TimestampMs) {
         let old = self.table.expired(now);
+        self.remove(old);
+    }
+
+    /// Returns the keys of groups.
+    pub(super) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.table.keys(ids)
+    }
+
+    /// Drops groups with their rows.
+    pub(super) fn remove(&mut self, old: Vec<u32>) {
         for id in &old {
             let group = std::mem::take(&mut self.groups[*id as usize]);
             self.bytes.forget(&group);

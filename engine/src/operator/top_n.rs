@@ -1,6 +1,7 @@
 //! The first rows of each key: Top-N, and with one row deduplication.
 
 mod changes;
+mod windows;
 
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use arrow::array::{ArrayRef, Int8Array, Int64Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 
 use self::changes::{Change, Shown, changes};
+use self::windows::Windows;
 use super::aggregate::conform;
 use super::ordered_groups::{Order, OrderedGroups};
 use super::{Operator, OperatorContext, Output};
@@ -40,6 +42,7 @@ pub(super) struct TopN {
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
     emits: bool,
     is_over: bool,
+    windows: Option<Windows>,
 }
 
 impl TopN {
@@ -65,6 +68,7 @@ impl TopN {
             before: Vec::new(),
             emits,
             is_over: false,
+            windows: Windows::new(spec, context)?,
         })
     }
 
@@ -79,6 +83,29 @@ impl TopN {
             self.show(id, &mut |shown| before.push(shown));
             self.before = before;
         }
+    }
+
+    /// Emits what groups differ in from what was emitted of them.
+    fn emit_changes(&mut self, dirty: &[(u32, usize)], out: &mut Output) -> Result<()> {
+        let before = std::mem::take(&mut self.before);
+        let by_number = self.spec.numbered && self.spec.ranking == Ranking::RowNumber;
+        let (mut changed, mut after) = (Vec::new(), Vec::new());
+        for (index, (id, first)) in dirty.iter().enumerate() {
+            let end = dirty.get(index + 1).map_or(before.len(), |(_, next)| *next);
+            after.clear();
+            self.show(*id, &mut |shown| after.push(shown));
+            let differs = |weight, shown| changed.push(Change { group: *id, shown, weight });
+            let compare = |one: &Shown, other: &Shown| self.compare(one, other);
+            changes(&before[*first..end], &after, by_number, compare, differs);
+            self.is_dirty[*id as usize] = false;
+            if changed.len() >= TARGET_BATCH_ROWS {
+                self.emit(&mut changed, out)?;
+            }
+        }
+        if !changed.is_empty() {
+            self.emit(&mut changed, out)?;
+        }
+        Ok(())
     }
 
     fn emit(&mut self, changed: &mut Vec<Change>, out: &mut Output) -> Result<()> {
@@ -117,10 +144,13 @@ impl Operator for TopN {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let (rows, weights) = batch.into_parts();
+        let (mut rows, weights) = batch.into_parts();
         let weights = weights.filter(|weights| weights.values().contains(&-1));
         if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {
             return Err(Error::Internal("TopN is told of insertions only".to_owned()));
+        }
+        if let Some(windows) = &mut self.windows {
+            rows = windows.lateness.admit(&rows)?;
         }
         let wanted = i64::try_from(self.spec.last).unwrap_or(i64::MAX);
         let ids = if self.drops_rest {
@@ -143,8 +173,15 @@ impl Operator for TopN {
         if self.emits && self.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
     }
 
-    /// What is emitted may be as old as any row.
+    /// What is emitted may be as old as any row, unless it waits for its window.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        if let Some(windows) = &mut self.windows {
+            let new: Vec<u32> = self.dirty.drain(..).map(|(id, _)| id).collect();
+            let complete = windows.advance(&new, &self.groups, watermark)?;
+            self.emit_changes(&complete.iter().map(|id| (*id, 0)).collect::<Vec<_>>(), out)?;
+            self.groups.remove(complete);
+            return Ok(watermark);
+        }
         if watermark < Watermark::MAX {
             return Ok(Watermark::MIN);
         }
@@ -175,24 +212,7 @@ impl Operator for TopN {
             return Ok(());
         }
         let dirty = std::mem::take(&mut self.dirty);
-        let before = std::mem::take(&mut self.before);
-        let by_number = self.spec.numbered && self.spec.ranking == Ranking::RowNumber;
-        let (mut changed, mut after) = (Vec::new(), Vec::new());
-        for (index, (id, first)) in dirty.iter().enumerate() {
-            let end = dirty.get(index + 1).map_or(before.len(), |(_, next)| *next);
-            after.clear();
-            self.show(*id, &mut |shown| after.push(shown));
-            let differs = |weight, shown| changed.push(Change { group: *id, shown, weight });
-            let compare = |one: &Shown, other: &Shown| self.compare(one, other);
-            changes(&before[*first..end], &after, by_number, compare, differs);
-            self.is_dirty[*id as usize] = false;
-            if changed.len() >= TARGET_BATCH_ROWS {
-                self.emit(&mut changed, out)?;
-            }
-        }
-        if !changed.is_empty() {
-            self.emit(&mut changed, out)?;
-        }
+        self.emit_changes(&dirty, out)?;
         self.groups.tidy(dirty.into_iter().map(|(id, _)| id));
         Ok(())
     }
@@ -202,10 +222,12 @@ impl Operator for TopN {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.windows.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
         if self.is_over { self.groups.write_nothing(writer) } else { self.groups.write(writer) }
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.windows.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
         let restored = self.groups.restore(state)?;
         self.is_dirty.grow(self.groups.bound(), || false);
         if !self.emits {
@@ -224,11 +246,11 @@ impl Operator for TopN {
     }
 
     fn late_rows(&self) -> u64 {
-        0
+        self.windows.as_ref().map_or(0, |it| it.lateness.late_rows)
     }
 
     fn untimed_rows(&self) -> u64 {
-        0
+        self.windows.as_ref().map_or(0, |it| it.lateness.untimed_rows)
     }
 }
 

@@ -272,6 +272,7 @@ fn top_n_text(spec: &TopNSpec, input: &SchemaRef) -> String {
     };
     let after = if spec.offset > 0 { format!(" after {}", spec.offset) } else { String::new() };
     let how = match (spec.input, spec.emit) {
+        _ if spec.window.is_some() => "; when its window is over",
         (_, Emit::Final) => "; at the end",
         (ChangelogMode::AppendOnly, _) => "",
         (ChangelogMode::Retract, _) => "; over updates",

@@ -106,7 +106,8 @@ fn top_n(spec: &TopNSpec, column: &dyn Fn(&usize) -> String) -> Vec<String> {
         Ranking::Rank => "rank",
         Ranking::DenseRank => "dense-rank",
     };
-    let how = format!("{} {ranking}", emitted(spec.input, spec.emit));
+    let windowed = if spec.window.is_some() { " windows" } else { "" };
+    let how = format!("{} {ranking}{windowed}", emitted(spec.input, spec.emit));
     let which = format!("{}..{} numbered={}", spec.offset, spec.last, spec.numbered);
     let keys = spec.keys.iter().map(column).collect::<Vec<_>>().join(",");
     vec!["top-n".to_owned(), how, which, keys, order(&spec.order_by, column)]

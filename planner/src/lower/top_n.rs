@@ -33,6 +33,7 @@ impl Lowering<'_> {
             numbered: top.number.is_some(),
             input: below.properties.changes,
             emit: if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
+            window: top.window(&below.properties).map(|(key, after_ms, _)| (keys[key], after_ms)),
         };
         self.warn_of_rows(&spec, node, &input)?;
         self.append_by_keys(
@@ -71,6 +72,7 @@ impl Lowering<'_> {
     ) -> Result<()> {
         let is_short = node.properties.state == State::FirstRows;
         if node.properties.bounded
+            || spec.window.is_some()
             || self.settings.state_ttl.is_some()
             || (is_short && spec.keys.is_empty())
         {

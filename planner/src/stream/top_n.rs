@@ -12,7 +12,9 @@ use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr, UserDefinedLogicalNo
 use rainstorm_engine::graph::{ChangelogMode, Ranking};
 
 use super::nodes::Node;
-use super::property::{OutputWatermark, Properties, Results, State};
+use super::property::{
+    OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowPart,
+};
 use super::rules::{column_of, only};
 
 /// Rows of each key whose numbers lie within bounds.
@@ -53,6 +55,21 @@ impl TopN {
         self.number.as_ref().map(|number| Column::new_unqualified(number.name()))
     }
 
+    /// Finds a key that tells when no further row comes: its place among the keys, how long after it that is, and the
+    /// window that it is a part of.
+    pub(crate) fn window(&self, input: &Properties) -> Option<(usize, i64, RowWindow)> {
+        input.watermark.domain().filter(|_| input.changes == ChangelogMode::AppendOnly)?;
+        self.keys.iter().enumerate().find_map(|(place, key)| {
+            let (part, window) = input.times[column_of(key, self.input.schema())?]?.window()?;
+            let after_ms = match part {
+                WindowPart::Start => window.kind.length_ms()? - 1,
+                WindowPart::End => -1,
+                WindowPart::Time => 0,
+            };
+            Some((place, after_ms, window))
+        })
+    }
+
     /// Leaves the number out.
     pub(crate) fn without_number(&self) -> Result<Self> {
         let by = (self.keys.clone(), self.order_by.clone());
@@ -73,6 +90,17 @@ impl Node for TopN {
             }
             Some(keys)
         });
+        if let Some((.., window)) = self.window(input) {
+            let is_own = |time: &TimeColumn| time.window().is_some_and(|(_, of)| of == window);
+            let times =
+                (0..columns).map(|column| input.times.get(column)?.filter(is_own)).collect();
+            return Ok(Properties {
+                times,
+                waits: true,
+                state: State::OpenWindows,
+                ..input.passed()
+            });
+        }
         let is_final = results == Results::Final && input.bounded;
         let changes = if is_final { ChangelogMode::AppendOnly } else { ChangelogMode::Retract };
         let is_short =

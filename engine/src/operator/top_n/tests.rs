@@ -15,6 +15,7 @@ fn spec(input: ChangelogMode) -> TopNSpec {
         order_by: vec![SortKey { column: 1, descending: true, nulls_first: false }],
         ranking: Ranking::RowNumber,
         offset: 0,
+        window: None,
         last: 2,
         numbered: false,
         input,
@@ -174,4 +175,33 @@ proptest! {
         expected.sort();
         prop_assert_eq!(found, expected);
     }
+}
+
+#[test]
+fn the_first_rows_of_a_window_come_once_when_it_is_over_and_cost_nothing_after() {
+    let spec = TopNSpec {
+        keys: vec![0],
+        order_by: vec![SortKey { column: 1, descending: true, nulls_first: false }],
+        ranking: Ranking::RowNumber,
+        offset: 0,
+        last: 1,
+        numbered: false,
+        input: ChangelogMode::AppendOnly,
+        emit: Emit::Final,
+        window: Some((0, -1)),
+    };
+    let mut test = Harness::new(OperatorSpec::TopN(spec), &["end:ts v:int"], "end:ts v:int");
+    test.rows("+ 10 1\n+ 20 5\n+ 10 3");
+    test.watermark(8);
+    test.snapshot();
+    test.expect("");
+    assert_eq!(test.watermark(9), 9);
+    test.expect("+ 10 3");
+    let state = test.snapshot();
+    let mut test = test.restored(&state, 0, 1);
+    test.rows("+ 10 9\n+ 20 4");
+    test.end(0);
+    test.expect("+ 20 5");
+    assert_eq!(test.operator().late_rows(), 1);
+    assert!(test.snapshot().iter().all(|table| table.name == "passed"));
 }

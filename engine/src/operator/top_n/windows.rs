@@ -1,0 +1,50 @@
+//! Groups that are complete when their window is over.
+
+use std::collections::BTreeMap;
+
+use crate::graph::TopNSpec;
+use crate::operator::OperatorContext;
+use crate::operator::lateness::Lateness;
+use crate::operator::ordered_groups::OrderedGroups;
+use crate::operator::window::milliseconds;
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+/// The groups of open windows.
+pub(super) struct Windows {
+    /// The place among the keys of a time of the window, and how long after it that is over.
+    key: usize,
+    over_after_ms: i64,
+    open: BTreeMap<TimestampMs, Vec<u32>>,
+    pub(super) lateness: Lateness,
+}
+
+impl Windows {
+    pub(super) fn new(spec: &TopNSpec, context: &OperatorContext) -> Result<Option<Self>> {
+        let Some((time, over_after_ms)) = spec.window else { return Ok(None) };
+        let key = spec.keys.iter().position(|key| *key == time);
+        let key = key
+            .ok_or_else(|| Error::Invalid("the window of a TopN is none of its keys".to_owned()))?;
+        Ok(Some(Self {
+            key,
+            over_after_ms,
+            open: BTreeMap::new(),
+            lateness: Lateness::new(&spec.keys, time, context),
+        }))
+    }
+
+    /// Takes the groups that are new, and returns those that are complete.
+    pub(super) fn advance(
+        &mut self,
+        new: &[u32],
+        groups: &OrderedGroups,
+        to: Watermark,
+    ) -> Result<Vec<u32>> {
+        for (id, time) in new.iter().zip(milliseconds(&groups.keys(new)?[self.key])?.values()) {
+            self.open.entry(*time).or_default().push(*id);
+        }
+        self.lateness.passed.advance(to.0.saturating_sub(self.over_after_ms));
+        let over = self.open.extract_if(..=self.lateness.passed.for_all(), |_, _| true);
+        Ok(over.flat_map(|(_, ids)| ids).collect())
+    }
+}
