@@ -6,6 +6,7 @@
 
 mod facts;
 mod join;
+mod materialize;
 mod operator;
 mod order;
 mod over;
@@ -28,6 +29,7 @@ use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 pub use self::facts::Facts;
 pub(crate) use self::join::LOOKUP_TABLE;
 pub use self::join::{ChangelogJoinSpec, LookupJoinSpec};
+pub use self::materialize::MaterializeSpec;
 pub use self::operator::OperatorSpec;
 pub(crate) use self::order::goes_by_order;
 pub use self::order::{LimitSpec, SortKey, SortSpec};

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::execution::TaskContext;
-use rainstorm_engine::graph::{LimitSpec, OperatorNode, OperatorSpec, SortSpec, UnnestSpec};
+use rainstorm_engine::graph::{
+    ChangelogMode, LimitSpec, MaterializeSpec, OperatorNode, OperatorSpec, SortSpec, UnnestSpec,
+};
 use rainstorm_engine::{OperatorId, Result};
 use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::operator::Spec;
 
 use super::expression::{self, Decoder};
+use super::graph::decode_changelog;
 use super::{aggregate, indices, join, missing, order, over, running, schema, to_wire, window};
 
 pub(super) fn encode_all(operators: &[OperatorNode]) -> Result<Vec<proto::Operator>> {
@@ -38,6 +41,11 @@ fn encode_spec(spec: &OperatorSpec) -> Result<Spec> {
         OperatorSpec::ChangelogEncode(key) => {
             Spec::ChangelogEncode(proto::ChangelogEncode { key: to_wire(key) })
         }
+        OperatorSpec::Materialize(spec) => Spec::Materialize(proto::Materialize {
+            keys: to_wire(&spec.keys),
+            values: expression::encode_all(&spec.values)?,
+            retracts: spec.input == ChangelogMode::Retract,
+        }),
         OperatorSpec::WindowAssign(spec) => Spec::WindowAssign(window::encode(spec)),
         OperatorSpec::SessionAssign(spec) => Spec::SessionAssign(window::encode_session(spec)),
         OperatorSpec::WindowAggregate(spec) => {
@@ -90,6 +98,11 @@ fn decode_spec(spec: &Spec, decoder: Decoder<'_>) -> Result<OperatorSpec> {
             OperatorSpec::Unnest(UnnestSpec { arrays: indices(arrays), keeps_nulls: *keeps_nulls })
         }
         Spec::ChangelogEncode(spec) => OperatorSpec::ChangelogEncode(indices(&spec.key)),
+        Spec::Materialize(spec) => OperatorSpec::Materialize(MaterializeSpec {
+            keys: indices(&spec.keys),
+            values: decoder.all(&spec.values)?,
+            input: decode_changelog(spec.retracts),
+        }),
         Spec::WindowAssign(spec) => OperatorSpec::WindowAssign(window::decode(spec)?),
         Spec::SessionAssign(spec) => OperatorSpec::SessionAssign(window::decode_session(spec)),
         Spec::WindowAggregate(spec) => {

@@ -140,6 +140,9 @@ fn check_operator(operator: &OperatorNode) -> Result<()> {
         OperatorSpec::RunningAggregate(spec) => {
             check_ordered(operator, &spec.keys, &spec.order_by, spec.calls.len())
         }
+        OperatorSpec::Materialize(spec) => {
+            check_ordered(operator, &spec.keys, &[], spec.values.len() + 1)
+        }
         OperatorSpec::TopN(spec) => {
             check_ordered(operator, &spec.keys, &spec.order_by, usize::from(spec.numbered))
         }

@@ -56,6 +56,11 @@ impl OperatorSpec {
             Self::Filter(_) => Facts::stateless("Filter"),
             Self::Unnest(_) => Facts::stateless("Unnest"),
             Self::ChangelogEncode(_) => Facts::stateless("ChangelogEncode"),
+            Self::Materialize(spec) => {
+                let state =
+                    if spec.input == ChangelogMode::Retract { "every row" } else { "a count" };
+                Facts::keeping("Materialize", state).by_order(true)
+            }
             Self::WindowAssign(window) => Facts::stateless("WindowAssign").windowed(*window),
             Self::SessionAssign(_) => Facts::keeping("SessionAssign", "rows of open windows"),
             Self::WindowAggregate(spec) => {

@@ -6,8 +6,8 @@ use datafusion::physical_expr::PhysicalExpr;
 
 use super::{
     ChangelogJoinSpec, GroupAggregateSpec, IntervalJoinSpec, LimitSpec, LookupJoinSpec,
-    OverAggregateSpec, RunningAggregateSpec, SessionAssignSpec, SortSpec, TopNSpec, UnnestSpec,
-    WindowAggregateSpec, WindowJoinSpec, WindowSpec,
+    MaterializeSpec, OverAggregateSpec, RunningAggregateSpec, SessionAssignSpec, SortSpec,
+    TopNSpec, UnnestSpec, WindowAggregateSpec, WindowJoinSpec, WindowSpec,
 };
 
 /// What an operator does. Expressions and column indices refer to its input's columns.
@@ -21,6 +21,8 @@ pub enum OperatorSpec {
     Unnest(UnnestSpec),
     /// Makes insertions of changes, with their kind as a first column. An update leaves these columns as they are.
     ChangelogEncode(Vec<usize>),
+    /// Appends values to each row, with which it is also taken back.
+    Materialize(MaterializeSpec),
     /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
     WindowAssign(WindowSpec),
     /// Appends the window's columns to the rows of sessions once these are over.

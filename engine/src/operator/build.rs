@@ -8,6 +8,7 @@ use super::interval_join::IntervalJoin;
 use super::limit::Limit;
 use super::local_window_aggregate::LocalWindowAggregate;
 use super::lookup_join::LookupJoin;
+use super::materialize::Materialize;
 use super::over_aggregate::OverAggregate;
 use super::project::Project;
 use super::running_aggregate::RunningAggregate;
@@ -53,6 +54,7 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         OperatorSpec::RunningAggregate(spec) => {
             Box::new(RunningAggregate::new(spec, node, context)?)
         }
+        OperatorSpec::Materialize(spec) => Box::new(Materialize::new(spec, node, context)?),
         OperatorSpec::TopN(spec) => Box::new(TopN::new(spec, node, context)?),
         OperatorSpec::Limit(spec) => Box::new(Limit::new(*spec)),
         OperatorSpec::Sort(spec) => Box::new(Sort::new(spec, &node.inputs[0])?),

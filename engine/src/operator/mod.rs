@@ -18,6 +18,7 @@ mod lateness;
 mod limit;
 mod local_window_aggregate;
 mod lookup_join;
+mod materialize;
 mod ordered_groups;
 mod over_aggregate;
 mod partial_groups;

@@ -250,6 +250,10 @@ fn operator_text(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
         OperatorSpec::TopN(spec) => top_n_text(spec, input),
         OperatorSpec::OverAggregate(spec) => over_text(spec, input),
         OperatorSpec::RunningAggregate(spec) => running_text(spec, input),
+        OperatorSpec::Materialize(spec) => {
+            let values = list(spec.values.iter().map(sql).chain(["arrival".to_owned()]));
+            format!("Materialize: keys [{}], [{values}]", names(&spec.keys, input))
+        }
         OperatorSpec::Limit(spec) => limit_text(*spec),
         OperatorSpec::Sort(spec) => sort_text(spec, input),
     }

@@ -121,6 +121,7 @@ fn passed(operator: &OperatorNode, ports: &[Together]) -> Option<Together> {
         OperatorSpec::SessionAssign(spec) => first.has_equal(&spec.keys).then_some(first),
         OperatorSpec::OverAggregate(spec) => first.has_equal(&spec.keys).then_some(first),
         OperatorSpec::RunningAggregate(spec) => first.has_equal(&spec.keys).then_some(first),
+        OperatorSpec::Materialize(spec) => first.has_equal(&spec.keys).then_some(first),
         OperatorSpec::TopN(spec) => first.has_equal(&spec.keys).then_some(first),
         OperatorSpec::GroupAggregate(spec) => grouped(&spec.keys),
         OperatorSpec::WindowAggregate(spec) => match spec.phase {

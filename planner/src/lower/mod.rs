@@ -7,6 +7,7 @@ mod flow;
 mod identity;
 mod join;
 mod join_words;
+mod materialize;
 mod ordered;
 mod over;
 mod relation;
@@ -223,8 +224,12 @@ impl<'a> Lowering<'a> {
     }
 
     fn projection(&mut self, projection: &Projection, below: &Derived<'_>) -> Result<Relation> {
-        let input = self.lower(below)?;
-        self.projected(projection, input)
+        let mut exprs = projection.expr.clone();
+        let (input, columns) = self.input_of(&mut exprs, below)?;
+        self.projected(
+            &Projection::try_new_with_schema(exprs, columns, Arc::clone(&projection.schema))?,
+            input,
+        )
     }
 
     fn projected(&mut self, projection: &Projection, mut input: Relation) -> Result<Relation> {
@@ -264,12 +269,14 @@ impl<'a> Lowering<'a> {
     }
 
     fn filter(&mut self, filter: &Filter, below: &Derived<'_>) -> Result<Relation> {
-        let mut input = self.lower(below)?;
-        let schema = filter.input.schema();
-        if input.reads_pending(&filter.predicate, schema)? {
+        let mut predicate = filter.predicate.clone();
+        let (mut input, columns) = self.input_of(std::slice::from_mut(&mut predicate), below)?;
+        let schema = columns.schema();
+        if input.reads_pending(&predicate, schema)? {
             input = input.assign_windows(&mut self.flow)?;
         }
-        let predicate = input.condition(&self.flow, &filter.predicate, schema)?;
+        let predicate = input.condition(&self.flow, &predicate, schema)?;
+        input.columns.truncate(filter.input.schema().fields().len());
         for node in &mut input.nodes {
             let schema = Arc::clone(self.flow.schema(*node));
             let spec = OperatorSpec::Filter(Arc::clone(&predicate));

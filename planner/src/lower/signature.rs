@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_engine::graph::{
-    AggregateCall, AggregatePhase, ChangelogMode, Emit, OperatorSpec, Ranking,
+    AggregateCall, AggregatePhase, ChangelogMode, Emit, MaterializeSpec, OperatorSpec, Ranking,
     RunningAggregateSpec, SortKey, TopNSpec, Window, WindowSpec,
 };
 use rainstorm_engine::wording::expression_sql;
@@ -77,11 +77,10 @@ pub(super) fn of_operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {
             vec!["over".to_owned(), how, all(&spec.keys), order(&spec.order_by, &left)]
         }
         OperatorSpec::RunningAggregate(spec) => running(spec, &left),
+        OperatorSpec::Materialize(spec) => materialize(spec, all(&spec.keys)),
         OperatorSpec::TopN(spec) => top_n(spec, &left),
         OperatorSpec::Limit(spec) => vec![format!("limit {} {}", spec.offset, spec.count)],
-        OperatorSpec::Sort(spec) => {
-            vec![format!("sort {}", spec.count), order(&spec.keys, &left)]
-        }
+        OperatorSpec::Sort(spec) => vec![format!("sort {}", spec.count), order(&spec.keys, &left)],
     };
     parts.join("; ")
 }
@@ -98,6 +97,10 @@ fn running(spec: &RunningAggregateSpec, column: &dyn Fn(&usize) -> String) -> Ve
     });
     let keys = spec.keys.iter().map(column).collect::<Vec<_>>().join(",");
     ["running".to_owned(), keys, order(&spec.order_by, column)].into_iter().chain(calls).collect()
+}
+
+fn materialize(spec: &MaterializeSpec, keys: String) -> Vec<String> {
+    vec![format!("materialize {}", changes(spec.input)), keys, expressions(&spec.values)]
 }
 
 fn top_n(spec: &TopNSpec, column: &dyn Fn(&usize) -> String) -> Vec<String> {

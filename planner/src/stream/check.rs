@@ -103,10 +103,12 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
     ))
 }
 
-/// A row that is taken back must have the values with which it came.
+/// A row that is taken back must have the values with which it came. Projections and filters keep them.
 fn values_of_updates(node: &Derived<'_>) -> Result<()> {
     let updated = |input: &Derived<'_>| input.properties.changes == ChangelogMode::Retract;
-    if !node.inputs.iter().any(updated) {
+    if !node.inputs.iter().any(updated)
+        || matches!(node.plan, LogicalPlan::Projection(_) | LogicalPlan::Filter(_))
+    {
         return Ok(());
     }
     node.plan.apply_expressions(|expr| {
@@ -115,9 +117,10 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
                 if call.func.signature().volatility == Volatility::Volatile =>
             {
                 let name = call.func.name().to_uppercase();
-                let message = format!("{name}() over an updating query is not supported");
+                let message =
+                    format!("{name}() over an updating query is not supported in this place");
                 let help = "a row that is taken back would have another value than when it came; \
-                            over input that ends, SET 'execution.runtime-mode' = 'batch' has one";
+                            make it a column in a subquery";
                 // Nor is it what was asked for that batch has one value at the end.
                 let code = SqlErrorCode::InvalidStatement;
                 Err(fail(SqlError::at(code, Span::empty(), message).with_help(help)))
