@@ -4,6 +4,7 @@ use datafusion::logical_expr::AggregateUDF;
 
 use super::{AggregateCall, JobGraph, SinkTarget};
 use crate::StageId;
+use crate::connector::filesystem::CHANGELOG_MODE;
 
 /// LIMIT and OFFSET of rows that come in any order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,15 +50,18 @@ const UNORDERED: &[&str] = &[
 
 impl JobGraph {
     /// Tells whether it shows in which order the rows of a stage come: one by one they reach a
-    /// client, a LIMIT or an aggregate function that goes by it.
+    /// client, a changelog of upserts, a LIMIT or an aggregate function that goes by it.
     #[must_use]
     pub fn shows_order(&self, id: StageId) -> bool {
         let stage = self.stage(id);
         if let Some(shows) = stage.chain.iter().find_map(|node| node.spec.facts().shows_order) {
             return shows;
         }
-        let is_client = |sink: &super::SinkSpec| matches!(sink.target, SinkTarget::Client);
-        stage.sink.as_ref().is_some_and(is_client)
+        let goes_by_it = |sink: &super::SinkSpec| match &sink.target {
+            SinkTarget::Client => true,
+            SinkTarget::Connector { options, .. } => options.contains_key(CHANGELOG_MODE),
+        };
+        stage.sink.as_ref().is_some_and(goes_by_it)
             || self.outputs(id).any(|edge| self.shows_order(edge.to))
     }
 }

@@ -3,10 +3,12 @@
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, LogicalPlanBuilder, ident, lit};
+use datafusion::logical_expr::{Expr, ExprFunctionExt, LogicalPlanBuilder, ident, lit};
+use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
 const COPIES: &str = "copies of the row";
+const AGE: &str = "age of the change";
 
 /// Returns the rows that stand after all changes: each as often as it has come and was not taken back.
 /// The order of the lines does not count, so they are read like those of any table, and a row that is taken
@@ -24,5 +26,31 @@ pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<Lo
         .filter(ident(COPIES).gt(lit(0_i64)))?
         .project(row.iter().cloned().chain([copies.alias(COPIES)]))?
         .unnest_column(Column::new_unqualified(COPIES))?
+        .project(row)
+}
+
+/// Returns the rows that stand after all upserts: the last line of each key, unless it is a deletion. Lines say where
+/// they stand, so they too may be read in any order.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn last_rows(
+    lines: LogicalPlanBuilder,
+    key: &[String],
+    functions: &Registry,
+) -> Result<LogicalPlanBuilder> {
+    let mut row: Vec<Expr> = lines.schema().iter().map(Expr::from).collect();
+    let order =
+        row.split_off(row.len() - ORDER_COLUMNS.len()).into_iter().map(|it| it.sort(false, false));
+    let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(0)]);
+    let age = functions
+        .udwf("row_number")?
+        .call(Vec::new())
+        .partition_by(key.iter().map(ident).collect())
+        .order_by(order.collect())
+        .build()?;
+    lines
+        .window([age.alias(AGE)])?
+        .filter(ident(AGE).eq(lit(1_i64)).and(weight.gt(lit(0_i64))))?
         .project(row)
 }

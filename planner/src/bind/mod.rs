@@ -132,7 +132,7 @@ impl<'a> Binder<'a> {
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
-        let lines = table.lines().map(Arc::new);
+        let lines = table.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(table))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
         let shortened =
@@ -142,7 +142,9 @@ impl<'a> Binder<'a> {
         }
         let name = TableReference::bare(table.name.as_str());
         let mut scan = LogicalPlanBuilder::scan(name, source, None)?;
-        if lines.is_some() {
+        if table.has_upserts() {
+            scan = changelog::last_rows(scan, &table.primary_key, self.context.functions)?;
+        } else if lines.is_some() {
             scan = changelog::rows(scan, self.context.functions)?;
         }
         if shortened {

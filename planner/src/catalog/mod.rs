@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use rainstorm_engine::connector::TableOptions;
-use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
+use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use sqlparser::ast::{Expr, Query};
 
 pub use self::source::CatalogTable;
@@ -65,6 +65,18 @@ pub enum ColumnKind {
     Computed(Expr),
 }
 
+/// Makes a column that the lines of a changelog have beside the row.
+fn undeclared(name: &str, data_type: DataType) -> Column {
+    Column {
+        name: name.to_owned(),
+        declared: crate::types::type_sql(&data_type),
+        data_type,
+        nullable: true,
+        kind: ColumnKind::Physical,
+        comment: None,
+    }
+}
+
 impl TableDefinition {
     /// Returns the columns that the connector reads or writes.
     pub fn physical_columns(&self) -> impl Iterator<Item = &Column> {
@@ -98,18 +110,31 @@ impl TableDefinition {
     /// Returns the lines of a changelog as a plain table: the kind of each change, then the row. `None` of
     /// other tables.
     pub(crate) fn lines(&self) -> Option<Self> {
-        let kind = Column {
-            name: self.options.get(CHANGELOG_COLUMN)?.clone(),
-            data_type: DataType::Utf8View,
-            declared: "STRING".to_owned(),
-            nullable: true,
-            kind: ColumnKind::Physical,
-            comment: None,
-        };
+        let kind = undeclared(self.options.get(CHANGELOG_COLUMN)?, DataType::Utf8View);
         let columns = [kind].into_iter().chain(self.physical_columns().cloned()).collect();
         let mut lines = Self { columns, watermark: None, primary_key: Vec::new(), ..self.clone() };
         lines.options.remove(CHANGELOG_COLUMN);
+        for column in lines.columns.iter_mut().filter(|_| self.has_upserts()) {
+            // A deletion needs nothing but its key.
+            column.nullable = !self.primary_key.contains(&column.name);
+        }
         Some(lines)
+    }
+
+    /// Returns the lines as they are read: upserts with the columns that tell which came last.
+    pub(crate) fn ordered_lines(&self) -> Option<Self> {
+        let mut lines = self.lines()?;
+        let order =
+            ORDER_COLUMNS.into_iter().zip([DataType::Int64, DataType::Utf8View, DataType::Int64]);
+        lines.columns.extend(
+            order.filter(|_| self.has_upserts()).map(|(name, kind)| undeclared(name, kind)),
+        );
+        Some(lines)
+    }
+
+    /// Tells whether it is a changelog whose lines replace those of their key.
+    pub(crate) fn has_upserts(&self) -> bool {
+        self.options.get(CHANGELOG_MODE).is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
     }
 
     /// Returns the table with options of a hint over its own.

@@ -22,6 +22,7 @@ mod subexpression;
 mod subquery;
 mod top_n;
 mod unnest;
+mod upsert;
 mod values;
 
 use std::collections::BTreeMap;

@@ -14,6 +14,7 @@ use rainstorm_engine::graph::{
 
 use super::Lowering;
 use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
+use super::relation::Relation;
 use crate::analysis::{describe, table_options};
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
@@ -41,8 +42,8 @@ impl Lowering<'_> {
             );
         }
         self.check_mode(table, mode, changelog)?;
-        let nodes = self.laid_out(&input, plan.schema())?;
-        let spec = SinkSpec {
+        let mut nodes = self.laid_out(&input, plan.schema())?;
+        let mut spec = SinkSpec {
             changelog,
             upsert_key: upsert_key(&derived.properties),
             ..sink_of(table, overwrite)
@@ -50,13 +51,18 @@ impl Lowering<'_> {
         // All changes of one key go through one writer, in their order.
         let primary_key = table_options(table).primary_key;
         let keyed = changelog == ChangelogMode::Retract && !primary_key.is_empty();
+        if keyed && table.has_upserts() {
+            nodes = self.latest_of_keys(nodes, &primary_key, plan.schema())?;
+            spec.upsert_key = Some(primary_key.clone());
+        }
+        let keyed = keyed || table.has_upserts();
         let distribution =
             if keyed { Distribution::Keys(primary_key) } else { Distribution::Forward };
-        let parallelism = input.parallelism(&self.flow);
+        let parallelism = Relation { nodes: nodes.clone(), ..input }.parallelism(&self.flow);
         let port = Port { from: nodes, distribution };
         match table.lines() {
             Some(lines) => {
-                self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism);
+                self.add_changelog(&lines, overwrite, spec.upsert_key, port, parallelism)?;
             }
             None => self.add_sink(spec, port, parallelism),
         }
@@ -99,7 +105,7 @@ impl Lowering<'_> {
         self.restarts = true;
         let port = Port { from: vec![source], distribution: Distribution::Forward };
         match table.lines() {
-            Some(lines) => self.add_changelog(&lines, overwrite, None, port, 1),
+            Some(lines) => self.add_changelog(&lines, overwrite, None, port, 1)?,
             None => self.add_sink(sink_of(table, overwrite), port, 1),
         }
         Ok(())
@@ -187,7 +193,7 @@ impl Lowering<'_> {
         key: Option<Vec<usize>>,
         port: Port,
         parallelism: usize,
-    ) {
+    ) -> Result<()> {
         let sink = sink_of(lines, overwrite);
         let row = self.flow.schema(port.from[0]).fields();
         let key = key.unwrap_or_else(|| (0..row.len()).collect());
@@ -200,11 +206,9 @@ impl Lowering<'_> {
             parallelism,
             partitioned: None,
         });
-        self.add_sink(
-            sink,
-            Port { from: vec![encode], distribution: Distribution::Forward },
-            parallelism,
-        );
+        let from = vec![if lines.has_upserts() { self.without_replaced(encode)? } else { encode }];
+        self.add_sink(sink, Port { from, distribution: Distribution::Forward }, parallelism);
+        Ok(())
     }
 
     fn add_sink(&mut self, spec: SinkSpec, port: Port, parallelism: usize) {

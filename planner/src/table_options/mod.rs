@@ -3,7 +3,7 @@
 mod path;
 
 use rainstorm_engine::connector::describe;
-use rainstorm_engine::connector::filesystem::CHANGELOG_COLUMN;
+use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::path::absolute_url;
@@ -31,7 +31,7 @@ pub(crate) fn check_hint(
             let message = "a hint cannot change a table's connector";
             return refused(option.key_span, message, "CREATE TABLE … LIKE makes another table");
         }
-        if option.key == CHANGELOG_COLUMN {
+        if [CHANGELOG_COLUMN, CHANGELOG_MODE].contains(&&*option.key) {
             let message = "a hint cannot make a table a changelog";
             return refused(option.key_span, message, "CREATE TABLE … LIKE makes another table");
         }
@@ -88,6 +88,15 @@ fn check_changelog(
     options: &[TableOption],
     whole: Span,
 ) -> Result<(), SqlErrors> {
+    if let Some(message) = wrong_mode(table) {
+        let option = options.iter().find(|option| option.key == CHANGELOG_MODE);
+        return Err(SqlError::at(
+            SqlErrorCode::InvalidOption,
+            option.map_or(whole, |it| it.value_span),
+            message,
+        )
+        .into());
+    }
     let Some(name) = table.options.get(CHANGELOG_COLUMN) else { return Ok(()) };
     if !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
         return Ok(());
@@ -98,6 +107,21 @@ fn check_changelog(
         format!("column '{name}' has the kinds of changes, and is none of the table's rows");
     let help = "leave it out of the columns: in the files it stands before them";
     Err(SqlError::at(SqlErrorCode::InvalidOption, span, message).with_help(help).into())
+}
+
+fn wrong_mode(table: &TableDefinition) -> Option<&'static str> {
+    table.options.get(CHANGELOG_MODE).filter(|mode| !mode.eq_ignore_ascii_case("all"))?;
+    let columns = crate::analysis::table_options(table);
+    let faults = [
+        (!table.has_upserts(), "'changelog.mode' is 'all' or 'upsert'"),
+        (table.lines().is_none(), "upserts need a 'changelog.column'"),
+        (table.primary_key.is_empty(), "upserts need a PRIMARY KEY … NOT ENFORCED"),
+        (
+            !columns.partition_by.iter().all(|it| columns.primary_key.contains(it)),
+            "upserts are partitioned by columns of their PRIMARY KEY only",
+        ),
+    ];
+    faults.into_iter().find_map(|(is_wrong, message)| is_wrong.then_some(message))
 }
 
 fn check_path(

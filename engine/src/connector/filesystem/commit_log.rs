@@ -243,14 +243,14 @@ impl CommitLog {
         self.commits.iter().position(|(_, commit)| commit.author.as_ref() == Some(author))
     }
 
-    /// Returns the names of the table's files in their order.
+    /// Returns the names of the table's files in the order of their commits.
     pub(super) fn visible(&self) -> Vec<&str> {
         let overwrites = |commit: &Commit| commit.change == Change::Overwrite;
         let standing = self.standing();
         let begin = standing.iter().rposition(|commit| overwrites(commit)).unwrap_or(0);
         let mut names = names(standing[begin..].iter().copied());
-        names.sort_unstable();
-        names.dedup();
+        let mut seen = std::collections::HashSet::new();
+        names.retain(|name| seen.insert(*name));
         names
     }
 

@@ -167,6 +167,7 @@ impl LogWatch {
             return Ok(None);
         }
         position.until = Some(file.size);
+        position.rank = position.rank.max(file.last_modified.timestamp_micros());
         Ok(Some(Split { id: path, position: position.print() }))
     }
 

@@ -60,7 +60,7 @@ mod watch_tests;
 mod writer;
 
 pub use conditions::enforces;
-pub use options::{CHANGELOG_COLUMN, OPTIONS, comes_once};
+pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, comes_once};
 pub use overlap::overlap;
 pub use partition_commit::{PREFIXES, awaits_watermark};
 pub use pattern::Pattern;

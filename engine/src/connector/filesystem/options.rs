@@ -15,6 +15,12 @@ use crate::{Error, Result};
 /// The option that makes lines changes, and names the column of their kinds. Plans take care of that: to the
 /// connector it is a column as any.
 pub const CHANGELOG_COLUMN: &str = "changelog.column";
+/// The option that says which changes a changelog has: `all` or `upsert`.
+pub const CHANGELOG_MODE: &str = "changelog.mode";
+/// Columns that no file has and that order all rows of a table: a BIGINT and a STRING for the file, and a BIGINT
+/// within it. Files are in the order of their commits, else of their names, with that of their times before it where
+/// they are monitored.
+pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
 
 /// The options of the connector.
 pub const OPTIONS: &[&str] = &[
@@ -23,7 +29,7 @@ pub const OPTIONS: &[&str] = &[
     "compression",
     "on-error",
     CHANGELOG_COLUMN,
-    "changelog.mode",
+    CHANGELOG_MODE,
     "source.monitor-interval",
     "source.follow",
     "csv.header",
@@ -52,7 +58,6 @@ pub const OPTIONS: &[&str] = &[
 /// can say here.
 const FIXED: &[(&str, &str)] = &[
     ("auto-compaction", "false"),
-    ("changelog.mode", "all"),
     ("csv.allow-comments", "false"),
     ("json.fail-on-missing-field", "false"),
     ("json.timestamp-format.standard", "SQL"),

@@ -81,7 +81,7 @@ impl Place {
         }
     }
 
-    /// Lists the table's files by name: those that its commits name, or all where there are no
+    /// Lists the table's files: those that its commits name in their order, or all by name where there are no
     /// commits. Names that begin with `_` or `.` are no part of a table.
     ///
     /// # Errors
@@ -92,11 +92,13 @@ impl Place {
         if files.is_empty() && log.is_empty() {
             return Err(self.nothing());
         }
-        files.sort_unstable_by(|one, other| one.location.cmp(&other.location));
+        if log.is_empty() {
+            files.sort_unstable_by(|one, other| one.location.cmp(&other.location));
+        }
         Ok(files)
     }
 
-    /// Lists the table's files in any order, of which there may be none yet. `log` has the commits
+    /// Lists the table's files, in any order unless they are committed, of which there may be none yet. `log` has the commits
     /// that were read before and gets those that were not.
     pub(super) async fn files_so_far(&self, log: &mut CommitLog) -> Result<Vec<ObjectMeta>> {
         // A table that is overwritten meanwhile may lose files between two looks at it.

@@ -25,6 +25,8 @@ pub(super) struct Position {
     pub(super) log: Option<LogId>,
     /// Whether it is taken to grow no more, so that its last line needs no end.
     pub(super) is_closed: bool,
+    /// Where its rows stand among those of other files.
+    pub(super) rank: i64,
 }
 
 /// What tells a file that grows from another one, whatever their names.
@@ -71,18 +73,22 @@ impl Position {
             file,
             log: value.get("log").and_then(LogId::of_json),
             is_closed: value.get("closed").is_some(),
+            rank: value.get("rank").and_then(Value::as_i64).unwrap_or(0),
         })
     }
 
     /// Writes that form.
     pub(super) fn print(&self) -> String {
-        let Self { byte, lines, row, until, ended, file, log, is_closed } = self;
+        let Self { byte, lines, row, until, ended, file, log, is_closed, rank } = self;
         let file = file.as_ref().map(Version::to_json);
         let mut position = json!({
             "byte": byte, "lines": lines, "row": row, "until": until, "ended": ended, "file": file
         });
         if let Some(log) = log {
             position["log"] = log.to_json();
+        }
+        if *rank != 0 {
+            position["rank"] = (*rank).into();
         }
         if *is_closed {
             position["closed"] = true.into();
@@ -168,6 +174,7 @@ mod tests {
             let tail = Some(Tail::of(&[Bytes::from("x")]));
             let log = until.map(|_| LogId { identity: "i".to_owned(), tail });
             let position = Position {
+                rank: 3,
                 byte: 1,
                 lines: 2,
                 row: 3,

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::{Int64Array, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
 
 use super::conditions::{Conditions, InFile};
+use super::options::ORDER_COLUMNS;
 use super::options::{OnError, Options};
 use super::partition;
 use super::place::Place;
@@ -42,10 +43,12 @@ enum Origin {
     File(usize),
     /// The same for all rows: of a folder, or null.
     Known(ScalarValue),
+    /// A number that rises within the file.
+    Place,
 }
 
 impl Assembly {
-    fn assemble(&self, rows: RecordBatch) -> Result<RecordBatch> {
+    fn assemble(&self, rows: RecordBatch, first: i64) -> Result<RecordBatch> {
         if rows.schema_ref() == &self.schema {
             return Ok(rows);
         }
@@ -53,6 +56,10 @@ impl Assembly {
         let column = |origin: &Origin| match origin {
             Origin::File(index) => Ok(Arc::clone(rows.column(*index))),
             Origin::Known(value) => value.to_array_of_size(rows.num_rows()),
+            Origin::Place => {
+                Ok(Arc::new(Int64Array::from_iter_values(first..first + rows.num_rows() as i64))
+                    as _)
+            }
         };
         let columns = self.columns.iter().map(column).collect::<Result<_, _>>().map_err(failed)?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
@@ -120,7 +127,7 @@ impl OpenFile {
             return Self::open_text(&file, folders, position, wanted).await.map(Some);
         }
         let InFile::Rows(condition) = wanted.conditions.in_file(&folders)? else { return Ok(None) };
-        let (assembly, in_file) = plan(&folders, wanted);
+        let (assembly, in_file) = plan(&with_order(folders, &name, position, wanted), wanted);
         let store = Arc::clone(&place.store);
         let mut file = ParquetFile::open(store, meta, &name, &in_file, condition).await?;
         if place.is_remote() {
@@ -136,6 +143,7 @@ impl OpenFile {
         position: &Position,
         wanted: &Wanted<'_>,
     ) -> Result<Self> {
+        let folders = with_order(folders, &file.name(), position, wanted);
         let (assembly, rows) = if wanted.options.format == Format::Csv {
             open_csv(file, folders, position, wanted).await?
         } else {
@@ -202,11 +210,13 @@ impl FileReader {
 impl SplitReader for FileReader {
     async fn read(&mut self) -> Result<Read> {
         while self.remaining > 0 {
+            // No row has less than a line.
+            let first = (self.position.lines + self.position.row) as i64;
             let Some(rows) = self.next().await? else { return Ok(Read::End) };
             let wanted = self.remaining.min(rows.num_rows() as u64);
             self.remaining -= wanted;
             if wanted > 0 {
-                let rows = self.parts.assembly.assemble(rows.slice(0, wanted as usize))?;
+                let rows = self.parts.assembly.assemble(rows.slice(0, wanted as usize), first)?;
                 return Ok(Read::Rows(rows));
             }
         }
@@ -296,6 +306,23 @@ impl SplitReader for EndedReader {
     }
 }
 
+/// Adds the columns that order rows to those that are not read from a file.
+fn with_order(
+    mut known: Vec<(String, ScalarValue)>,
+    name: &str,
+    position: &Position,
+    wanted: &Wanted<'_>,
+) -> Vec<(String, ScalarValue)> {
+    // Only files that are ranked by their times may have one rank.
+    let name = ScalarValue::Utf8View(wanted.options.monitor.is_some().then(|| name.to_owned()));
+    known.extend(ORDER_COLUMNS.map(str::to_owned).into_iter().zip([
+        position.rank.into(),
+        name,
+        ScalarValue::Null,
+    ]));
+    known
+}
+
 /// Returns the values of declared columns that the folders of a file name.
 fn folder_values(
     path: &str,
@@ -324,6 +351,9 @@ fn folder_values(
 fn plan(known: &[(String, ScalarValue)], wanted: &Wanted<'_>) -> (Assembly, SchemaRef) {
     let mut in_file = Vec::new();
     let origin = |field: &FieldRef| {
+        if field.name() == ORDER_COLUMNS[2] {
+            return Origin::Place;
+        }
         if let Some((_, value)) = known.iter().find(|(name, _)| name == field.name()) {
             return Origin::Known(value.clone());
         }

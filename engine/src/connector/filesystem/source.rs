@@ -133,11 +133,13 @@ impl Source for FilesystemSource {
             return Ok(vec![Split { id: self.options.path.clone(), position }]);
         }
         let files = self.place()?.files().await?;
-        let split = |file: ObjectMeta| {
-            let position = Position::begin(&file).print();
+        let split = |(file, rank): (ObjectMeta, i64)| {
+            let position = Position { rank, ..Position::begin(&file) }.print();
             Split { id: file.location.into(), position }
         };
-        Ok(files.into_iter().map(split).collect())
+        let mut splits: Vec<Split> = files.into_iter().zip(0..).map(split).collect();
+        splits.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        Ok(splits)
     }
 
     async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {

@@ -184,18 +184,18 @@ impl FolderWatch {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Picks the files out of a listing that may be read now and are not known.
+    /// Picks the files out of a listing that may be read now and are not known, each with its rank.
     fn sort_out(
         &self,
         files: Vec<ObjectMeta>,
         now: Option<TimestampMs>,
-    ) -> Result<Vec<ObjectMeta>> {
+    ) -> Result<Vec<(i64, ObjectMeta)>> {
         let state = &mut *self.lock();
         let mut seen = HashMap::with_capacity(files.len());
         let mut found = Vec::new();
         // Files that are committed are complete.
         let are_committed = !state.log.is_empty();
-        for file in files {
+        for (place, file) in (0..).zip(files) {
             let name = hash_bytes(file.location.as_ref().as_bytes());
             let known = state.shares.iter_mut().find(|known| known.share.holds(name));
             let Some(known) = known else { continue };
@@ -216,7 +216,10 @@ impl FolderWatch {
                 || before == Some(&version)
                 || left_alone_ms.is_some_and(|time| time >= self.pace.interval.as_millis() as i64);
             if known.is_none() && is_complete && file.size > 0 {
-                found.push(file);
+                found.push((
+                    if are_committed { place } else { file.last_modified.timestamp_micros() },
+                    file,
+                ));
             }
         }
         // A directory without any may be a mount that is away.
@@ -274,9 +277,11 @@ impl Watch for FolderWatch {
         let files = self.place.files_so_far(&mut log).await;
         self.lock().log = log;
         let mut found = self.sort_out(files?, now)?;
-        sort_by_time(&mut found);
-        let split = |file: ObjectMeta| {
-            let position = Position::begin(&file).print();
+        found.sort_unstable_by(|one, other| {
+            (one.0, &one.1.location).cmp(&(other.0, &other.1.location))
+        });
+        let split = |(rank, file): (i64, ObjectMeta)| {
+            let position = Position { rank, ..Position::begin(&file) }.print();
             Split { id: file.location.into(), position }
         };
         Ok(found.into_iter().map(split).collect())
