@@ -24,6 +24,7 @@ mod lately;
 mod like;
 mod moment;
 mod nested;
+mod ordinality;
 mod percentile;
 mod regexp;
 mod registry;
@@ -62,6 +63,7 @@ pub use interval::{
 pub(crate) use interval_arithmetic::INTERVAL_TIMES;
 pub use interval_arithmetic::interval_times;
 pub use like::{LIKE_PATTERN, like_pattern};
+pub use ordinality::WITH_ORDINALITY;
 pub use registry::{Registry, registry};
 pub use rows::{RENAME_FIELDS, renamed};
 pub use sql_typed::sql_type;
@@ -89,6 +91,7 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(any::functions());
     functions.extend(change_weight::functions());
     functions.extend(element::functions());
+    functions.extend(ordinality::functions());
     functions.extend(regexp::functions());
     functions.extend(rows::functions());
     functions.extend(assign::functions());

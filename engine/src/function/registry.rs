@@ -15,8 +15,8 @@ use super::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
 use super::{
     AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, EQUAL_FLOATS, INTERVAL_IN_DAYS,
     INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN, RENAME_FIELDS, TIMESTAMP_TEXT,
-    TO_COARSER, WIDE_SUM, WRAPPING_SUM, bounded, date_bin, date_trunc, percentile, rounding,
-    sql_typed,
+    TO_COARSER, WIDE_SUM, WITH_ORDINALITY, WRAPPING_SUM, bounded, date_bin, date_trunc, percentile,
+    rounding, sql_typed,
 };
 use crate::time::ClockRef;
 
@@ -84,6 +84,7 @@ const INTERNAL: &[&str] = &[
     AS_WRITTEN,
     ASSIGN,
     CHANGE_WEIGHT,
+    WITH_ORDINALITY,
     CHECKED_CHAIN,
     EQUAL_FLOATS,
     INTERVAL_IN_DAYS,

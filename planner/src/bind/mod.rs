@@ -8,6 +8,7 @@ mod group_window;
 mod hinted;
 mod relation;
 mod temporal;
+mod unnest;
 mod window_table;
 
 use std::cell::RefCell;
@@ -26,7 +27,7 @@ use datafusion::logical_expr::{
     WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
-use rainstorm_engine::function::{Registry, WRAPPING_SUM, function_of_call};
+use rainstorm_engine::function::{Registry, WITH_ORDINALITY, WRAPPING_SUM, function_of_call};
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 use self::relation::PlannedRelation;
@@ -109,6 +110,7 @@ impl<'a> Binder<'a> {
                 Arc::new(hinted::HintedTablePlanner),
                 Arc::new(window_table::WindowTablePlanner),
                 Arc::new(temporal::TemporalTablePlanner),
+                Arc::new(unnest::UnnestPlanner(context.functions.udf(WITH_ORDINALITY).ok())),
             ],
             open_views: RefCell::default(),
             follows: false,

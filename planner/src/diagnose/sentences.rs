@@ -315,7 +315,7 @@ pub(super) const KNOWN: &[Sentence] = &[
     said(
         Unsupported,
         "UNNEST with ordinality is not supported",
-        "UNNEST … WITH ORDINALITY is not supported",
+        "UNNEST of several arrays WITH ORDINALITY is not supported",
         "",
         Clause,
     ),

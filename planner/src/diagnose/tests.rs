@@ -316,7 +316,7 @@ const REFUSED: &[&str] = &[
     "SELECT a['x'] FROM p",
     "SELECT X'0G' FROM p",
     "SELECT id FROM p WHERE UNNEST(a) = 1",
-    "SELECT * FROM p, UNNEST(a) WITH ORDINALITY AS q(u, o)",
+    "SELECT * FROM p, UNNEST(a, a) WITH ORDINALITY AS q(u, v, o)",
     "SELECT sum(v) IGNORE NULLS FROM p",
     "SELECT sum(x => 1), lower(x => k) FROM p",
     "SELECT a -> 'x' FROM p",
