@@ -241,6 +241,8 @@ pub struct GroupAggregateSpec {
     pub input: ChangelogMode,
     /// When results are emitted.
     pub emit: Emit,
+    /// A time to live in place of the job's; zero is for ever.
+    pub ttl: Option<Duration>,
 }
 
 /// When an aggregation without windows emits its results.

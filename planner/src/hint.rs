@@ -3,8 +3,10 @@
 //! Of a table in FROM, sqlparser's tree has a place for hints. A table that is a windowing
 //! function's argument stands in a tuple with its hints, `TABLE (t, 'key' = 'value')`, which nobody
 //! can write.
+//!
+//! `SELECT /*+ STATE_TTL('t' = '1 d') */` becomes one hint of the SELECT for each of its [inputs]: its time, or no text.
 
-use sqlparser::ast::{BinaryOperator, Expr, Ident, Value};
+use sqlparser::ast::{BinaryOperator, Expr, Ident, Select, TableFactor, Value};
 
 use crate::statement::TableOption;
 
@@ -60,4 +62,12 @@ pub(crate) fn parts_mut(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])>
         Expr::Tuple(parts) => parts.split_first_mut(),
         table => Some((table, &mut [])),
     }
+}
+
+/// Returns what a SELECT reads, as it is written in FROM.
+pub(crate) fn inputs(select: &mut Select) -> impl Iterator<Item = &mut TableFactor> {
+    select.from.iter_mut().flat_map(|from| {
+        std::iter::once(&mut from.relation)
+            .chain(from.joins.iter_mut().map(|join| &mut join.relation))
+    })
 }

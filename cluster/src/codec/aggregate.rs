@@ -87,6 +87,7 @@ pub(super) fn encode_group(spec: &GroupAggregateSpec) -> Result<proto::GroupAggr
         aggregates: spec.aggregates.iter().map(encode_call).collect::<Result<_>>()?,
         retracts: spec.input == ChangelogMode::Retract,
         r#final: spec.emit == Emit::Final,
+        ttl_ms: spec.ttl.map(|ttl| ttl.as_millis() as u64),
         new_keys: spec.emit == Emit::First,
     })
 }
@@ -96,6 +97,7 @@ pub(super) fn decode_group(
     decoder: Decoder<'_>,
 ) -> Result<GroupAggregateSpec> {
     Ok(GroupAggregateSpec {
+        ttl: spec.ttl_ms.map(std::time::Duration::from_millis),
         keys: indices(&spec.keys),
         aggregates: decode_calls(&spec.aggregates, decoder)?,
         input: decode_changelog(spec.retracts),

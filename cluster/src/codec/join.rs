@@ -112,7 +112,10 @@ pub(super) fn decode_interval(
 pub(super) fn encode_changelog(spec: &ChangelogJoinSpec) -> Result<proto::ChangelogJoin> {
     let [left_retracts, right_retracts] =
         spec.inputs.map(|changes| changes == ChangelogMode::Retract);
+    let [left_ttl_ms, right_ttl_ms] = spec.ttl.map(|ttl| Some(ttl?.as_millis() as u64));
     Ok(proto::ChangelogJoin {
+        left_ttl_ms,
+        right_ttl_ms,
         join_type: encode_type(spec.join_type),
         on: Some(encode_pairs(&spec.on)),
         filter: expression::encode_optional(spec.filter.as_ref())?,
@@ -132,6 +135,8 @@ pub(super) fn decode_changelog(
         filter: decoder.optional(spec.filter.as_ref())?,
         equal_nulls: spec.equal_nulls,
         inputs: [spec.left_retracts, spec.right_retracts].map(decode_changelog_mode),
+        ttl: [spec.left_ttl_ms, spec.right_ttl_ms]
+            .map(|ms| ms.map(std::time::Duration::from_millis)),
     })
 }
 

@@ -123,12 +123,14 @@ fn chain() -> Vec<OperatorNode> {
         aggregates: vec![distinct.clone()],
         input: ChangelogMode::Retract,
         emit: Emit::Final,
+        ttl: None,
     };
     let new_keys = GroupAggregateSpec {
         keys: vec![0],
         aggregates: vec![],
         input: ChangelogMode::AppendOnly,
         emit: Emit::First,
+        ttl: None,
     };
     let assign = WindowSpec::ProcessingTime { window: tumble };
     vec![
@@ -148,6 +150,7 @@ fn chain() -> Vec<OperatorNode> {
 /// Operators that keep rows in their order.
 fn ordered() -> [OperatorNode; 3] {
     let top = TopNSpec {
+        window: Some((0, -1)),
         keys: vec![0],
         order_by: vec![SortKey { column: 1, descending: true, nulls_first: false }],
         ranking: Ranking::DenseRank,
@@ -216,6 +219,7 @@ fn joins() -> [OperatorSpec; 4] {
             equal_nulls: true,
             filter: Some(Arc::clone(&filter)),
             inputs: [ChangelogMode::AppendOnly, ChangelogMode::Retract],
+            ttl: [None; 2],
         }),
         OperatorSpec::LookupJoin(LookupJoinSpec {
             join_type: JoinType::Left,

@@ -1,4 +1,4 @@
-//! Tables of files under limits of the machine.
+//! Tables under the machine's limits and its clock.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -46,4 +46,23 @@ async fn a_file_without_rights_fails_the_query_that_finds_it_by_name() {
     let ran = Ran::from(command.output().await.unwrap());
     assert!(ran.stderr.contains("secret.csv") && ran.stderr.contains("denied"), "{}", ran.stderr);
     assert_eq!(ran.code, Some(1));
+}
+
+#[tokio::test]
+async fn a_hint_gives_one_input_its_time_to_live() {
+    let directory = tempfile::tempdir().unwrap();
+    // Each row meets the one before it, for which the left side has to remember that.
+    for (hint, rows) in [("'a' = '1 d'", 10..11), ("'a' = '1 ms', 'b' = '1 d'", 0..10)] {
+        let sql = format!("SET 'parallelism.default' = '1';
+            CREATE TEMPORARY TABLE t (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '4',
+                'fields.n.kind' = 'sequence', 'fields.n.start' = '0', 'fields.n.end' = '10');
+            SELECT /*+ STATE_TTL({hint}) */ a.n FROM t AS a JOIN t AS b ON a.n + 1 = b.n");
+        let ran = run(directory.path(), &["sql", "--format", "csv", "-c", &sql]).await;
+        assert!(
+            rows.contains(&(ran.stdout.lines().count() - 1)),
+            "{hint}: {}{}",
+            ran.stdout,
+            ran.stderr
+        );
+    }
 }

@@ -1,6 +1,7 @@
 //! Joins of streams that nothing bounds, and with tables.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExpr;
@@ -21,6 +22,8 @@ pub struct ChangelogJoinSpec {
     pub filter: Option<Arc<dyn PhysicalExpr>>,
     /// Whether left and right rows are taken back. Those that are not cost less state.
     pub inputs: [ChangelogMode; 2],
+    /// Times to live of left and right rows in place of the job's; zero is for ever.
+    pub ttl: [Option<Duration>; 2],
 }
 
 /// The input port of a LookupJoin at which its table is read, to its end and first.

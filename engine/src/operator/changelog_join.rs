@@ -51,7 +51,13 @@ impl ChangelogJoin {
             .with_equal_nulls(spec.equal_nulls);
         let kept = |side: usize| {
             let is_tracked = shape.roles[side].is_tracked();
-            Kept::new(side, &node.inputs[side], spec.inputs[side], is_tracked, context.state_ttl)
+            Kept::new(
+                side,
+                &node.inputs[side],
+                spec.inputs[side],
+                is_tracked,
+                context.ttl_of(spec.ttl[side]),
+            )
         };
         Ok(Self {
             sides: [kept(0)?, kept(1)?],

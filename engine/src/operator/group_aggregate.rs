@@ -93,7 +93,7 @@ impl GroupAggregate {
             .map(|(call, aggregate)| column(call, aggregate, input, spec.input))
             .collect::<Result<Vec<_>>>()?;
         let emits = spec.emit != Emit::Final;
-        let ttl = context.state_ttl.filter(|_| emits && !keys.is_empty());
+        let ttl = context.ttl_of(spec.ttl).filter(|_| emits && !keys.is_empty());
         let mut operator = Self {
             keys: spec.keys.clone(),
             input: spec.input,

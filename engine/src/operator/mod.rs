@@ -236,6 +236,13 @@ pub struct OperatorContext {
     pub state_ttl: Option<Duration>,
 }
 
+impl OperatorContext {
+    /// Returns the time to live of an input that may have its own.
+    fn ttl_of(&self, own: Option<Duration>) -> Option<Duration> {
+        own.or(self.state_ttl).filter(|ttl| !ttl.is_zero())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ mod explicit;
 mod group_window;
 mod hinted;
 mod relation;
+mod state_ttl;
 mod temporal;
 mod unnest;
 mod window_table;
@@ -40,7 +41,7 @@ use crate::options::options;
 use crate::parse::FlinkTypePlanner;
 use crate::resolve::resolve_query;
 use crate::session::QueryContext;
-use crate::settings::Overflow;
+use crate::settings::{Overflow, RuntimeMode};
 use crate::stream::{Watermark, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
 
@@ -108,6 +109,7 @@ impl<'a> Binder<'a> {
             expr_planners: expr_planners(context.functions),
             relation_planners: vec![
                 Arc::new(hinted::HintedTablePlanner),
+                Arc::new(state_ttl::StateTtlPlanner),
                 Arc::new(window_table::WindowTablePlanner),
                 Arc::new(temporal::TemporalTablePlanner),
                 Arc::new(unnest::UnnestPlanner(context.functions.udf(WITH_ORDINALITY).ok())),
@@ -122,6 +124,9 @@ impl<'a> Binder<'a> {
         group_window::rewrite(&mut query)?;
         explicit::write_out(&mut query);
         casts::tell_apart(&mut query, self.context.functions);
+        if self.context.session.settings.runtime_mode() != RuntimeMode::Batch {
+            state_ttl::mark_tables(&mut query);
+        }
         let statement = Statement::Query(Box::new(query));
         let plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
         temporal::check(&plan)?;

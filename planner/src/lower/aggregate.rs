@@ -21,7 +21,7 @@ use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use super::relation::{Layout, Place, Relation, field_of, window_fields};
 use super::{Lowering, Share};
 use crate::rewrite::filtered;
-use crate::stream::{Derived, GroupWindow, Properties, WindowPart, emission, unaliased};
+use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
 
 /// The input of an aggregate, laid out for it.
 struct Prepared {
@@ -205,7 +205,9 @@ impl Lowering<'_> {
         let Prepared { input, keys, calls, .. } = prepared;
         let columns = keys.len() + calls.len();
         let emit = emission(keys.len(), calls.len(), &below.properties, self.results);
-        if !node.properties.bounded && self.settings.state_ttl.is_none() && !keys.is_empty() {
+        let ttl = StateTtl::of(below.plan);
+        if !node.properties.bounded && ttl.or(self.settings.state_ttl).is_none() && !keys.is_empty()
+        {
             let schema = input.schema(&self.flow)?;
             let names: Vec<&str> =
                 keys.iter().map(|key| schema.field(*key).name().as_str()).collect();
@@ -220,6 +222,7 @@ impl Lowering<'_> {
             aggregates: calls.clone(),
             input: below.properties.changes,
             emit,
+            ttl,
         });
         let node = self.keyed(&input, spec, keys, &calls, &[], node.properties.changes)?;
         Ok(Relation::of_node(node, columns))

@@ -19,7 +19,9 @@ use super::flow::{Distribution, Flow, FlowKind, FlowNode, Port, schema_of};
 use super::join_words::join_sql;
 use super::relation::{Place, Relation, field_of};
 use super::{Lowering, Share};
-use crate::stream::{Bounds, Derived, JoinMethod, WindowPairs, WindowPart, conditions, unaliased};
+use crate::stream::{
+    Bounds, Derived, JoinMethod, StateTtl, WindowPairs, WindowPart, conditions, unaliased,
+};
 
 /// Both sides of a join, with nothing in them that the join does not need.
 struct Sides {
@@ -224,6 +226,7 @@ impl Lowering<'_> {
             equal_nulls: join.null_equality == NullEquality::NullEqualsNull,
             filter,
             inputs,
+            ttl: known.map(|side| StateTtl::of(side.plan)),
         };
         self.warn_of_state(&spec, known, &sides)?;
         self.add_join(
@@ -244,7 +247,9 @@ impl Lowering<'_> {
     ) -> Result<()> {
         let grows = |side: usize| {
             let (own, other) = (&known[side].properties, &known[1 - side].properties);
-            !own.bounded && (!other.bounded || own.changes == ChangelogMode::Retract)
+            spec.ttl[side].is_none()
+                && !own.bounded
+                && (!other.bounded || own.changes == ChangelogMode::Retract)
         };
         let which = match (grows(0), grows(1)) {
             _ if self.settings.state_ttl.is_some() => return Ok(()),

@@ -45,8 +45,8 @@ use self::site::{Site, Sites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};
 use crate::stream::{
-    Derived, Results, SessionTable, TemporalTable, TopN, Watermark, WindowPart, WindowTable,
-    derive, node_of, unaliased,
+    Derived, Results, SessionTable, StateTtl, TemporalTable, TopN, Watermark, WindowPart,
+    WindowTable, derive, node_of, unaliased,
 };
 
 /// Lowers plans, one after the other, into one graph.
@@ -202,8 +202,9 @@ impl<'a> Lowering<'a> {
             return self.session(session, input);
         }
         // A lookup join knows its table. A watermark above more than a table is there already.
-        let is_passed =
-            node_of::<TemporalTable>(plan).is_some() || node_of::<Watermark>(plan).is_some();
+        let is_passed = node_of::<TemporalTable>(plan).is_some()
+            || node_of::<Watermark>(plan).is_some()
+            || node_of::<StateTtl>(plan).is_some();
         if !is_passed {
             return internal_err!("an unknown node: {}", plan.display());
         }

@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned, TableFactor, VisitMut,
-    VisitorMut,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, OptimizerHint, OptimizerHintStyle,
+    Select, Spanned, TableFactor, VisitMut, VisitorMut,
 };
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
@@ -13,8 +13,11 @@ use super::dialect::RainstormDialect;
 use super::{Source, StatementParser};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::hint::{self, TABLE};
+use crate::settings::parse_duration;
 use crate::statement::{Statement, TableOption};
 use crate::visit::visit_mut;
+
+const STATE_TTL: &str = "STATE_TTL";
 
 /// A comment that is a hint.
 pub(super) struct Comment {
@@ -26,6 +29,8 @@ pub(super) struct Comment {
 
 /// The options that a comment gives to what stands before it.
 pub(super) struct Hint {
+    /// Whether it is STATE_TTL, whose keys are tables, and not OPTIONS.
+    is_ttl: bool,
     options: Vec<TableOption>,
     span: Span,
     after: Location,
@@ -80,11 +85,15 @@ fn parse_comment(source: &Source, comment: Comment) -> Result<Hint, SqlError> {
     for token in &mut tokens {
         token.span = Span::new(moved(token.span.start, start), moved(token.span.end, start));
     }
+    let is_ttl =
+        tokens.first().is_some_and(|first| first.token.to_string().eq_ignore_ascii_case(STATE_TTL));
     let parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);
     let end = Location::new(span.end.line, span.end.column.saturating_sub(2));
     let mut parser = StatementParser { parser, source, end };
-    let options = parser.parse_hints().map_err(|error| error.or_at(Span::new(end, end)))?;
-    Ok(Hint { options, span, after })
+    let options = parser
+        .parse_hints(if is_ttl { STATE_TTL } else { "OPTIONS" })
+        .map_err(|error| error.or_at(Span::new(end, end)))?;
+    Ok(Hint { is_ttl, options, span, after })
 }
 
 /// Returns where a place of a text is that starts at another one.
@@ -97,8 +106,8 @@ fn moved(location: Location, start: Location) -> Location {
 }
 
 impl StatementParser<'_> {
-    /// Parses `OPTIONS('key' = 'value', …)`, and refuses other hints.
-    fn parse_hints(&mut self) -> Result<Vec<TableOption>, SqlError> {
+    /// Parses `kind('key' = 'value', …)`, and refuses other hints.
+    fn parse_hints(&mut self, kind: &str) -> Result<Vec<TableOption>, SqlError> {
         let mut options: Vec<TableOption> = Vec::new();
         loop {
             let name = self.parser.peek_token();
@@ -107,11 +116,11 @@ impl StatementParser<'_> {
                 return expected
                     .map_err(|error| error.with_help("a comment that begins with /*+ is a hint"));
             };
-            if !word.value.eq_ignore_ascii_case("OPTIONS") {
+            if !word.value.eq_ignore_ascii_case(kind) {
                 let message = format!("the hint {} is not supported", word.value.to_uppercase());
                 let error = SqlError::at(SqlErrorCode::Unsupported, name.span, message)
-                    .with_help("OPTIONS is, after a table's name");
-                return Err(error.with_suggestion(suggest(&word.value, ["OPTIONS"])));
+                    .with_help("OPTIONS is, after a table's name, and STATE_TTL after SELECT");
+                return Err(error.with_suggestion(suggest(&word.value, ["OPTIONS", STATE_TTL])));
             }
             self.parser.next_token();
             for option in self.parse_options()? {
@@ -141,6 +150,13 @@ pub(super) fn attach(statement: &mut Statement, hints: Vec<Hint>) -> Result<(), 
     let mut attachment = Attachment { hints };
     attachment.statement(statement)?;
     let Some(misplaced) = attachment.hints.first() else { return Ok(()) };
+    if misplaced.is_ttl {
+        return Err(SqlError::at(
+            SqlErrorCode::InvalidStatement,
+            misplaced.span,
+            "this hint does not stand right after SELECT",
+        ));
+    }
     let message =
         "this hint does not stand right after the name of a table that is read or written";
     Err(SqlError::at(SqlErrorCode::InvalidStatement, misplaced.span, message)
@@ -177,7 +193,8 @@ impl Attachment {
     /// Takes the options of the hints that stand behind a name.
     fn behind(&mut self, name: Span) -> Result<Vec<TableOption>, SqlError> {
         let mut options: Vec<TableOption> = Vec::new();
-        let is_behind = |hint: &mut Hint| name.end.line > 0 && hint.after == name.end;
+        let is_behind =
+            |hint: &mut Hint| !hint.is_ttl && name.end.line > 0 && hint.after == name.end;
         for hint in self.hints.extract_if(.., is_behind) {
             let known = |option: &&TableOption| options.iter().any(|known| known.key == option.key);
             if let Some(twice) = hint.options.iter().find(known) {
@@ -186,6 +203,43 @@ impl Attachment {
             options.extend(hint.options);
         }
         Ok(options)
+    }
+
+    fn select(&mut self, select: &mut Select) -> Result<(), SqlError> {
+        let after = select.select_token.0.span.end;
+        for option in self
+            .hints
+            .extract_if(.., |hint| hint.is_ttl && hint.after == after)
+            .flat_map(|hint| hint.options)
+        {
+            let place = hint::inputs(select).position(|input| {
+                name_of(input).is_some_and(|name| name.eq_ignore_ascii_case(&option.key))
+            });
+            let Some(place) = place else {
+                let error = SqlError::at(
+                    SqlErrorCode::UnknownTable,
+                    option.key_span,
+                    format!("this SELECT reads no table '{}'", option.key),
+                );
+                return Err(error.with_help("a table with an alias goes by that"));
+            };
+            if parse_duration(&option.value).is_none() {
+                return Err(SqlError::at(
+                    SqlErrorCode::InvalidOption,
+                    option.value_span,
+                    "expected a duration, such as '1 d'",
+                ));
+            }
+            let none = OptimizerHint {
+                prefix: String::new(),
+                text: String::new(),
+                style: OptimizerHintStyle::MultiLine,
+            };
+            let inputs = hint::inputs(select).count();
+            select.optimizer_hints.resize(inputs, none);
+            select.optimizer_hints[place].text = option.value;
+        }
+        Ok(())
     }
 
     fn table(&mut self, factor: &mut TableFactor) -> Result<(), SqlError> {
@@ -234,8 +288,21 @@ impl Attachment {
     }
 }
 
+fn name_of(input: &TableFactor) -> Option<&str> {
+    match input {
+        TableFactor::Table { alias: Some(alias), .. }
+        | TableFactor::Derived { alias: Some(alias), .. } => Some(&alias.name.value),
+        TableFactor::Table { name, .. } => Some(&name.0.last()?.as_ident()?.value),
+        _ => None,
+    }
+}
+
 impl VisitorMut for Attachment {
     type Break = SqlError;
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<SqlError> {
+        self.select(select).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+    }
 
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<SqlError> {
         match self.table(factor) {

@@ -76,8 +76,8 @@ fn a_view_keeps_its_hints_in_its_text() {
 fn other_hints_are_refused_by_name() {
     for (sql, expected) in [
         (
-            "SELECT /*+ STATE_TTL('n' = '1d') */ n FROM numbers",
-            "unsupported 1:12: the hint STATE_TTL is not supported (OPTIONS is, after a table's name)",
+            "SELECT /*+ BROADCAST(n) */ n FROM numbers",
+            "unsupported 1:12: the hint BROADCAST is not supported (OPTIONS is, after a table's name, and STATE_TTL after SELECT)",
         ),
         (
             "SELECT n FROM numbers /*+ OPTION('a' = 'b') */",

@@ -16,6 +16,7 @@ mod over;
 mod property;
 mod rules;
 mod session;
+mod state_ttl;
 mod top_n;
 
 use datafusion::common::Column;
@@ -36,6 +37,7 @@ pub(crate) use property::{
 };
 pub(crate) use rules::unaliased;
 pub(crate) use session::SessionTable;
+pub(crate) use state_ttl::StateTtl;
 pub(crate) use top_n::TopN;
 
 /// A plan with what is known of each of its nodes.

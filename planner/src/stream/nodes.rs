@@ -24,6 +24,7 @@ use super::property::{
 };
 use super::rules::{column_of, only};
 use super::session::SessionTable;
+use super::state_ttl::StateTtl;
 use super::top_n::TopN;
 
 /// The columns that a windowing table adds.
@@ -94,7 +95,7 @@ macro_rules! known_nodes {
     };
 }
 
-known_nodes!(Watermark, WindowTable, SessionTable, TemporalTable, TopN);
+known_nodes!(Watermark, WindowTable, SessionTable, TemporalTable, TopN, StateTtl);
 
 /// Wraps a node as a plan.
 pub(crate) fn plan_of(node: impl Node) -> LogicalPlan {
@@ -109,7 +110,7 @@ pub(crate) fn node_of<T: UserDefinedLogicalNode + 'static>(plan: &LogicalPlan) -
     }
 }
 
-fn one<T>(mut items: Vec<T>) -> Result<T> {
+pub(super) fn one<T>(mut items: Vec<T>) -> Result<T> {
     match items.pop() {
         Some(item) if items.is_empty() => Ok(item),
         _ => plan_err!("expected one input or expression"),

@@ -14,7 +14,14 @@ const APPEND: ChangelogMode = ChangelogMode::AppendOnly;
 const RETRACT: ChangelogMode = ChangelogMode::Retract;
 
 fn spec(join_type: JoinType, inputs: [ChangelogMode; 2]) -> ChangelogJoinSpec {
-    ChangelogJoinSpec { join_type, on: vec![(0, 0)], equal_nulls: false, filter: None, inputs }
+    ChangelogJoinSpec {
+        join_type,
+        on: vec![(0, 0)],
+        equal_nulls: false,
+        filter: None,
+        inputs,
+        ttl: [None; 2],
+    }
 }
 
 /// A join of a key and a number on either side.

@@ -9,6 +9,7 @@ fn final_rows(keys: Vec<usize>, output: &str) -> Harness {
         aggregates: count_and_sum(),
         input: ChangelogMode::Retract,
         emit: Emit::Final,
+        ttl: None,
     };
     Harness::new(OperatorSpec::GroupAggregate(spec), &[INPUT], output)
 }

@@ -13,6 +13,7 @@ fn spec() -> GroupAggregateSpec {
         aggregates: vec![],
         input: ChangelogMode::AppendOnly,
         emit: Emit::First,
+        ttl: None,
     }
 }
 

@@ -21,6 +21,7 @@ fn check(function: Arc<AggregateUDF>, kind: &str, passing: &str, stay: &[&str], 
         aggregates: vec![call(&column, function, &[("v", 0)])],
         input: ChangelogMode::Retract,
         emit: Emit::Changes,
+        ttl: None,
     };
     let mut test = Harness::new(OperatorSpec::GroupAggregate(spec), &[&column], &column);
     for value in [&passing].into_iter().chain(stay) {

@@ -22,13 +22,15 @@ const APPEND: ChangelogMode = ChangelogMode::AppendOnly;
 const RETRACT: ChangelogMode = ChangelogMode::Retract;
 
 fn over(input: ChangelogMode, aggregates: Vec<AggregateCall>, output: &str) -> Harness {
-    let spec = GroupAggregateSpec { keys: vec![0], aggregates, input, emit: Emit::Changes };
+    let spec =
+        GroupAggregateSpec { keys: vec![0], aggregates, input, emit: Emit::Changes, ttl: None };
     Harness::new(OperatorSpec::GroupAggregate(spec), &[INPUT], output)
 }
 
 fn keyless(input: ChangelogMode) -> Harness {
     let aggregates = count_and_sum();
-    let spec = GroupAggregateSpec { keys: vec![], aggregates, input, emit: Emit::Changes };
+    let spec =
+        GroupAggregateSpec { keys: vec![], aggregates, input, emit: Emit::Changes, ttl: None };
     Harness::new(OperatorSpec::GroupAggregate(spec), &[INPUT], "n:int s:int")
 }
 
@@ -103,6 +105,7 @@ fn a_large_state_is_written_in_pieces_that_make_up_the_whole() {
         aggregates: aggregates(),
         input: RETRACT,
         emit: Emit::Changes,
+        ttl: None,
     };
     let mut test =
         Harness::new(OperatorSpec::GroupAggregate(spec()), &["k:int v:int"], "k:int n:int");
@@ -191,8 +194,13 @@ fn a_row_may_be_taken_back_before_it_has_come() {
 fn least_and_greatest_come_back_when_rows_are_taken_back() {
     let both =
         vec![call("lo:int", min_udaf(), &[("v", 1)]), call("hi:text", max_udaf(), &[("k", 0)])];
-    let spec =
-        GroupAggregateSpec { keys: vec![], aggregates: both, input: RETRACT, emit: Emit::Changes };
+    let spec = GroupAggregateSpec {
+        keys: vec![],
+        aggregates: both,
+        input: RETRACT,
+        emit: Emit::Changes,
+        ttl: None,
+    };
     let spec = OperatorSpec::GroupAggregate(spec);
     let mut test = Harness::new(spec, &[INPUT], "lo:int hi:text");
     test.rows("+ a 3 ~\n+ b 1 ~\n+ b 1 ~");
@@ -318,6 +326,7 @@ fn decimals_are_added_up_and_averaged() {
             aggregates: calls,
             input: RETRACT,
             emit: Emit::Changes,
+            ttl: None,
         }),
         inputs: vec![schema(INPUT)],
         output: Arc::new(arrow::datatypes::Schema::new(fields)),
@@ -338,6 +347,7 @@ fn what_rounding_leaves_of_a_sum_does_not_outlive_its_values() {
         aggregates: vec![call("s:float", sum_udaf(), &[("f", 1)])],
         input: RETRACT,
         emit: Emit::Changes,
+        ttl: None,
     };
     let spec = OperatorSpec::GroupAggregate(spec);
     let mut test = Harness::new(spec, &["k:text f:float"], "k:text s:float");
@@ -360,6 +370,7 @@ fn a_sum_of_floats_goes_on_after_a_restore_as_if_nothing_had_happened() {
                 aggregates: vec![aggregate],
                 input: RETRACT,
                 emit: Emit::Changes,
+                ttl: None,
             };
             let spec = OperatorSpec::GroupAggregate(spec);
             let mut test = Harness::new(spec, &["k:text f:float"], "k:text s:float");
@@ -411,6 +422,7 @@ fn groups_unused_for_longer_than_the_ttl_are_forgotten() {
         aggregates: calls,
         input: RETRACT,
         emit: Emit::Changes,
+        ttl: None,
     };
     let spec = OperatorSpec::GroupAggregate(spec);
     let mut test = Harness::with_state_ttl(spec, INPUT, "k:text n:int hi:int kinds:int", 1_000);

@@ -1,0 +1,72 @@
+//! An input with a time to live of its own.
+
+use std::collections::HashSet;
+use std::fmt;
+use std::time::Duration;
+
+use datafusion::common::DFSchemaRef;
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
+use rainstorm_engine::wording::describe_ms;
+
+use super::nodes::{Node, node_of, one};
+use super::property::{Properties, Results};
+use super::rules::only;
+
+/// How long the next join or aggregation keeps what it has of these rows; zero is for ever.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Hash)]
+pub(crate) struct StateTtl {
+    pub(crate) input: LogicalPlan,
+    pub(crate) ttl: Duration,
+}
+
+impl StateTtl {
+    /// Returns what a hint says of an operator's input.
+    pub(crate) fn of(input: &LogicalPlan) -> Option<Duration> {
+        match input {
+            LogicalPlan::Projection(projection) => Self::of(&projection.input),
+            LogicalPlan::Filter(filter) => Self::of(&filter.input),
+            other => node_of::<Self>(other).map(|node| node.ttl),
+        }
+    }
+}
+
+impl Node for StateTtl {
+    fn properties(&self, inputs: &[&Properties], _: Results) -> Result<Properties> {
+        Ok(only(inputs)?.passed())
+    }
+}
+
+impl UserDefinedLogicalNodeCore for StateTtl {
+    fn name(&self) -> &'static str {
+        "StateTtl"
+    }
+
+    fn inputs(&self) -> Vec<&LogicalPlan> {
+        vec![&self.input]
+    }
+
+    fn schema(&self) -> &DFSchemaRef {
+        self.input.schema()
+    }
+
+    fn expressions(&self) -> Vec<Expr> {
+        Vec::new()
+    }
+
+    fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
+        HashSet::new()
+    }
+
+    fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StateTtl: {}", describe_ms(self.ttl.as_millis() as i64))
+    }
+
+    fn with_exprs_and_inputs(&self, _: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
+        Ok(Self { input: one(inputs)?, ttl: self.ttl })
+    }
+
+    fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
+        Some(vec![output_columns.to_vec()])
+    }
+}
