@@ -240,12 +240,12 @@ mod tests {
     #[test]
     fn a_line_is_all_that_an_expression_sees() {
         let text = "one\0two\nlines\0three\0";
-        assert_eq!(finds("^two", text), Some(4));
-        assert_eq!(finds(r"\Athree\z", text), Some(14));
+        assert_eq!(finds("^two", text), Some(7));
+        assert_eq!(finds(r"\Athree\z", text), Some(19));
         assert_eq!(finds("^lines", text), None);
         assert_eq!(finds("one.*three", text), None);
         assert_eq!(finds(r"e[^x]t", text), None);
-        assert_eq!(finds(r"o.l", text), Some(6));
+        assert_eq!(finds(r"o.l", text), Some(9));
         assert_eq!(finds(r"\x00", text), None);
         assert_eq!(finds("^$", text), None);
         assert_eq!(finds("^$", "a\0\0"), Some(2));

@@ -52,6 +52,7 @@ async fn damage_is_told_where_it_is_read_and_the_rest_is_found() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
     let (_master, at) = master(here, &[]).await;
+    let _worker = serving(here, &["worker", "--join", &at]).await;
     import(here, "m", &old_lines(10_000)).await;
     let files =
         fs::read_dir(here.join("rainstorm-data/logs")).unwrap().map(|it| it.unwrap().path());
@@ -76,7 +77,7 @@ async fn damage_is_told_where_it_is_read_and_the_rest_is_found() {
         assert_eq!((ran.code, &*ran.stderr), (Some(0), ""), "{condition}");
     }
     fs::write(&segment, &bytes[..1 << 20]).unwrap();
-    let ran = run(here, &["logs", "-c", "--grep", "^node starts"]).await;
+    let ran = run(here, &["logs", "-c", "--grep", "^node starts", "--node", "m"]).await;
     assert_eq!((ran.code, &*ran.stdout), (Some(2), "1\n"), "{}", ran.stderr);
 }
 
