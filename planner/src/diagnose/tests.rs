@@ -323,7 +323,7 @@ const REFUSED: &[&str] = &[
     "SELECT v OVERLAPS id FROM p",
     "SELECT id IN (1, 'a', ts) FROM p",
     "SELECT k COLLATE de FROM p",
-    "SELECT * FROM UNNEST(ARRAY[ROW(1, 2)]) AS u(a, b)",
+    "SELECT * FROM UNNEST(ARRAY[123, 4567]) AS u(a, b)",
     "SELECT p2.ar.* FROM p2",
 ];
 

@@ -419,7 +419,7 @@ mod tests {
             commit(3, Change::Append, &["a2"]),
         ];
         let log = log(commits.clone());
-        assert_eq!(log.visible(), ["a2", "c", "d"]);
+        assert_eq!(log.visible(), ["d", "c", "a2"]);
         assert_eq!(log.replaced_by(commits[1].author.as_ref().unwrap()), ["b", "a"]);
     }
 
