@@ -165,10 +165,11 @@ impl Operator for TopN {
             }
             self.touch(id);
             let weight = weights.as_ref().map_or(1, |weights| weights.value(row));
-            self.groups.add(id, row, weight.into());
-            if self.drops_rest && self.groups.group(id).len() > wanted {
+            // First the room, so that a group of one row never becomes a list.
+            if self.drops_rest && self.groups.group(id).len() >= wanted {
                 self.groups.pop(id);
             }
+            self.groups.add(id, row, weight.into());
         }
         if self.emits && self.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
     }

@@ -150,10 +150,28 @@ impl RankedRows {
 
     /// Takes away one copy of the last row.
     pub(crate) fn pop(&mut self, bytes: &mut RowBytes) {
-        let Some(last) = self.last() else { return };
+        let last = match self {
+            Self::None => return,
+            Self::One(row) => row,
+            Self::Many(many) => {
+                many.copies -= 1;
+                let Some(row) = many.runs.last_mut().and_then(|run| run.last_mut()) else { return };
+                row
+            }
+        };
+        last.copies -= 1;
+        if last.copies != 0 {
+            return;
+        }
         // Its bytes stay until the gaps are closed.
-        let row = bytes.get(last.place).to_vec();
-        self.add(bytes, &row, -1);
+        bytes.gaps_bytes += last.place.length();
+        match self {
+            Self::Many(many) if many.rows > 1 => {
+                many.rows -= 1;
+                many.runs.pop_if(|run| run.pop().is_some() && run.is_empty());
+            }
+            _ => *self = Self::None,
+        }
     }
 
     /// Visits the rows in order for as long as `visit` says so.
