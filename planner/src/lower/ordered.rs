@@ -8,7 +8,7 @@ use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SortKey};
 use super::Lowering;
 use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use super::relation::{Place, Relation};
-use crate::stream::Derived;
+use crate::stream::{Derived, is_arrival};
 
 /// Rows with columns for what they are divided and ordered by.
 pub(super) struct Ordered {
@@ -30,7 +30,18 @@ impl Lowering<'_> {
         let columns = columns
             .map(|expr| self.ordering_column(&input, schema, expr))
             .collect::<Result<Vec<_>>>()?;
-        let (input, places) = input.compact(&mut self.flow, &columns)?;
+        let (mut input, mut places) = input.compact(&mut self.flow, &columns)?;
+        if let Some(place) =
+            order_by.iter().position(|sort| is_arrival(&sort.expr, schema, &below.properties))
+        {
+            // Many rows have one processing time.
+            (input, places[keys.len() + place]) = self.materialize(
+                input,
+                &places[..keys.len()],
+                Vec::new(),
+                below.properties.changes,
+            )?;
+        }
         let (keys, ordered) = places.split_at(keys.len());
         let order_by = order_by.iter().zip(ordered).map(|(sort, column)| SortKey {
             column: *column,

@@ -13,7 +13,7 @@ use rainstorm_engine::wording::with_sql_types;
 use super::Lowering;
 use super::ordered::Ordered;
 use super::relation::{Relation, field_of};
-use crate::stream::{Derived, State, TopN, is_arrival, unaliased};
+use crate::stream::{Derived, State, TopN, unaliased};
 
 impl Lowering<'_> {
     pub(super) fn top_n(
@@ -22,17 +22,7 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let Ordered { mut input, keys, mut order_by } =
-            self.ordered(below, &top.keys, &top.order_by)?;
-        let by_arrival = top
-            .order_by
-            .iter()
-            .position(|sort| is_arrival(&sort.expr, top.input.schema(), &below.properties));
-        if let Some(place) = by_arrival {
-            // Many rows have one processing time.
-            (input, order_by[place].column) =
-                self.materialize(input, &keys, Vec::new(), below.properties.changes)?;
-        }
+        let Ordered { input, keys, order_by } = self.ordered(below, &top.keys, &top.order_by)?;
         let changelog = node.properties.changes;
         let spec = TopNSpec {
             keys: keys.clone(),
