@@ -37,7 +37,7 @@ mod tests;
 
 pub(crate) use append::APPEND_BYTES;
 pub(crate) use chunks::chunk::ChunkId;
-pub(crate) use chunks::holders::Chunks;
+pub(crate) use chunks::own::Chunks;
 pub(crate) use chunks::service::ChunksServer;
 pub(crate) use chunks::wire::epoch as epoch_from_wire;
 pub use client::remote::RemoteStore;

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::chunks::chunk::ChunkId;
-use super::chunks::holders::Chunks;
+use super::chunks::own::Chunks;
 use super::chunks::references::{Pins, References};
 use super::chunks::tidy::Catalogue;
 use super::config::{Config, Masters};

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::chunk::{CHUNK_BYTES, ChunkId};
-use super::holders::Chunks;
+use super::own::Chunks;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::record::{ChunkList, ChunkRef, length_of};
 

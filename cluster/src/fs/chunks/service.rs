@@ -6,7 +6,7 @@ use rainstorm_proto::chunks::chunks_server;
 use tonic::{Request, Response, Status};
 
 use super::chunk::{ChunkId, ChunkStore};
-use super::holders::Chunks;
+use super::own::Chunks;
 use super::wire::{host_to_wire, message_from_wire};
 use crate::fs::server::fs_status;
 

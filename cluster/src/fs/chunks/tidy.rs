@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::chunk::ChunkId;
-use super::holders::{Chunks, Layout};
+use super::own::{Chunks, Layout};
 use crate::dial::Route;
 use crate::fs::config::{Config, Masters};
 use crate::fs::error::{FsError, Result};
