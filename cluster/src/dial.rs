@@ -22,6 +22,8 @@ pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Time without an answer to one after which the connection is given up.
 pub(crate) const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The most bytes in a frame of HTTP/2. With its default of 16 KiB a chunk takes hundreds of system calls.
+pub(crate) const FRAME_BYTES_MAX: u32 = 256 << 10;
 /// Time between two looks who leads, while an answer is waited for.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -148,6 +150,7 @@ pub(crate) fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error
     Ok(endpoint
         .user_agent(caller.user_agent())?
         .tcp_nodelay(true)
+        .max_frame_size(FRAME_BYTES_MAX)
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT))
@@ -178,7 +181,7 @@ pub struct Route(Arc<Way>);
 
 #[derive(Debug)]
 enum Way {
-    Fixed(Arc<str>, Connection),
+    Fixed(Arc<str>, Connection, Caller),
     Leader {
         members: MembershipRef,
         caller: Caller,
@@ -202,12 +205,12 @@ impl Route {
     /// # Errors
     /// Where the address is none.
     pub(crate) fn to(address: &str, caller: &Caller) -> Result<Self, Error> {
-        Ok(Self::of(address, connection(address, caller)?))
+        Ok(Self::of(address, connection(address, caller)?, caller.clone()))
     }
 
     /// Makes the way to a node over a connection that exists.
-    pub(crate) fn of(address: &str, channel: Connection) -> Self {
-        Self(Arc::new(Way::Fixed(address.into(), channel)))
+    pub(crate) fn of(address: &str, channel: Connection, caller: Caller) -> Self {
+        Self(Arc::new(Way::Fixed(address.into(), channel, caller)))
     }
 
     /// Makes the way to whoever leads, and to `first` until that is known.
@@ -259,7 +262,7 @@ impl Route {
     /// Returns where it leads to now, and a connection.
     pub(crate) fn get(&self) -> (Arc<str>, Connection) {
         let (members, caller, runtime, last) = match &*self.0 {
-            Way::Fixed(address, channel) => return (Arc::clone(address), channel.clone()),
+            Way::Fixed(address, channel, _) => return (Arc::clone(address), channel.clone()),
             Way::Asked { last, .. } => {
                 return last.lock().unwrap_or_else(PoisonError::into_inner).clone();
             }
@@ -292,6 +295,13 @@ impl Route {
                 }
             }
         }
+    }
+
+    /// Returns who goes it.
+    pub(crate) fn caller(&self) -> &Caller {
+        let (Way::Fixed(.., caller) | Way::Leader { caller, .. } | Way::Asked { caller, .. }) =
+            &*self.0;
+        caller
     }
 
     /// Tells whether it may lead elsewhere before long.

@@ -169,10 +169,10 @@ pub(crate) async fn reach_running(target: &Target, context: &Context) -> Result<
 pub(crate) async fn route(addresses: &str, context: &Context) -> Result<Route> {
     let (channel, leader, members) = lead(addresses.to_owned(), context).await?;
     let masters: Vec<_> = masters(&members).map(|master| master.address.clone()).collect();
-    if masters.len() < 2 {
-        return Ok(Route::of(&leader, channel));
-    }
     let caller = Caller::of_command(context.key.clone());
+    if masters.len() < 2 {
+        return Ok(Route::of(&leader, channel, caller));
+    }
     let route = Route::to_one_of(masters, caller, &leader);
     route.map_err(|error| CliError::failed(format!("reach {leader}"), &error))
 }

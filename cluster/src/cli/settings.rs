@@ -75,6 +75,7 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
     Setting { name: "workers", variable: "RAINSTORM_WORKERS", commands: &["local"] },
+    Setting { name: "weight", variable: "RAINSTORM_WEIGHT", commands: NODES },
     Setting { name: "zone", variable: "RAINSTORM_ZONE", commands: NODES },
 ];
 

@@ -11,7 +11,6 @@ use super::error::{FsError, Result};
 use super::records::command::{Operation, Request, RequestId};
 use super::records::record::{INLINE_BYTES, Record};
 use super::sdfs::Sdfs;
-use super::upload::Staged;
 
 /// The most bytes that one append has.
 pub(crate) const APPEND_BYTES: usize = 1 << 20;
@@ -26,7 +25,7 @@ impl Sdfs {
             let text = format!("an append has at most {APPEND_BYTES} bytes, not {}", data.len());
             return Err(FsError::Invalid(text));
         }
-        self.check_space(data.len() as u64).await?;
+        self.check_space(data.len() as u64)?;
         // A tail that cannot be spilled must not grow.
         self.spill(path).await?;
         let operation = Operation::Append { path: path.into(), data };
@@ -49,7 +48,7 @@ impl Sdfs {
             return Ok(());
         }
         let _one_at_a_time = self.spilling().lock().await;
-        let mut staged = Staged::new(self.clone());
+        let mut draft = self.draft();
         let Some((record, _pins)) = self.overfull(path) else { return Ok(()) };
         let mut chunks = self.chunks().resolve(&record.chunks).await?;
         let mut rest = record.tail.clone();
@@ -62,13 +61,14 @@ impl Sdfs {
             rest = [self.chunks().get(last.id).await?, rest].concat().into();
         }
         while !rest.is_empty() {
-            chunks.push(staged.store(rest.split_to(rest.len().min(CHUNK_BYTES))).await?);
+            let piece = rest.split_to(rest.len().min(CHUNK_BYTES));
+            chunks.push(draft.keep(self.store_chunk(vec![piece]).await?));
         }
         let length = record.tail.len();
         let fingerprint = record.fingerprint(length).expect("it is that of the whole tail");
-        let chunks = staged.list(chunks).await?;
+        let chunks = self.list_chunks(&mut draft, chunks).await?;
         let spill =
             Operation::Spill { path: path.into(), length: length as u32, fingerprint, chunks };
-        staged.submit(Request::new(spill)).await
+        self.submit_draft(draft, Request::new(spill)).await
     }
 }

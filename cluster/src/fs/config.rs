@@ -11,6 +11,9 @@ use crate::dial::Caller;
 use crate::identity::DataDirectory;
 use crate::membership::MembershipRef;
 
+/// Memory for hot chunks in a client, and in a node unless it is said.
+pub(super) const CACHE_BYTES: usize = 64 << 20;
+
 /// How a node keeps its files.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -52,7 +55,7 @@ impl Config {
         Self {
             directory,
             node,
-            cache_bytes: 64 << 20,
+            cache_bytes: CACHE_BYTES,
             snapshot_after_bytes: 64 << 20,
             inline_bytes_max: 1 << 30,
             masters: None,

@@ -139,6 +139,10 @@ impl FsError {
         move |source| Self::Io { context, source: Arc::new(source) }
     }
 
+    pub(crate) fn unavailable(reason: impl Into<String>) -> Self {
+        Self::Remote { kind: FsErrorKind::Unavailable, reason: reason.into() }
+    }
+
     pub(crate) fn corrupt(what: impl Into<String>, reason: impl Into<String>) -> Self {
         Self::Corrupt { what: what.into(), reason: reason.into() }
     }

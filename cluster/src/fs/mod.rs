@@ -18,6 +18,7 @@ mod chunks;
 mod client;
 mod config;
 mod disk;
+mod draft;
 mod error;
 mod log;
 mod masters;
@@ -26,6 +27,7 @@ mod reading;
 mod records;
 mod sdfs;
 mod server;
+mod threads;
 mod upload;
 
 #[cfg(test)]
@@ -40,6 +42,7 @@ pub(crate) use chunks::chunk::ChunkId;
 pub(crate) use chunks::own::Chunks;
 pub(crate) use chunks::service::ChunksServer;
 pub(crate) use chunks::wire::epoch as epoch_from_wire;
+pub(crate) use client::multipart::UPLOADS;
 pub use client::remote::RemoteStore;
 pub(crate) use client::routed::RoutedStore;
 pub use client::store::SdfsStore;

@@ -34,7 +34,8 @@ async fn open(directory: &TempDir) -> Sdfs {
 pub(super) async fn serve(fs: Sdfs) -> RemoteStore {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let service = proto::files_server::FilesServer::new(FilesServer::new(fs));
+    let service = proto::files_server::FilesServer::new(FilesServer::new(fs))
+        .max_decoding_message_size(crate::exchange::MAX_MESSAGE_BYTES);
     let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
     let server = tonic::transport::Server::builder().add_service(service);
     tokio::spawn(server.serve_with_incoming(incoming));

@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::runtime::Handle;
-use tonic::Status;
+use tonic::{Code, Status};
 use uuid::Uuid;
 
+use super::config::Config;
 use super::error::{FsError, FsErrorKind, Result};
 use crate::deadline::Connection;
 use crate::dial::{self, Caller};
 use crate::membership::{Health, MembershipRef};
 
-/// Reaches nodes where the membership says they are.
+/// Nodes, and where they listen.
+pub(crate) type Addresses = BTreeMap<Uuid, Arc<str>>;
+
+/// Reaches nodes where the membership says they are or, without one, where it was told.
 #[derive(Debug)]
 pub(crate) struct Peers {
-    members: MembershipRef,
+    members: Option<MembershipRef>,
+    told: Mutex<Addresses>,
     caller: Caller,
     runtime: Handle,
     /// With where they lead.
@@ -23,16 +28,36 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Makes the way to the members. The runtime drives connections, whoever asks for them.
-    pub(crate) fn new(members: MembershipRef, caller: Caller, runtime: Handle) -> Self {
-        Self { members, caller, runtime, channels: Mutex::default() }
+    /// Makes the way of a client, which knows nobody yet. The current runtime drives connections, whoever asks for them.
+    pub(crate) fn new(caller: Caller) -> Self {
+        let (told, channels) = Default::default();
+        Self { members: None, told, caller, runtime: Handle::current(), channels }
     }
 
-    /// Returns the nodes that answer, and where they listen.
-    pub(crate) fn alive(&self) -> BTreeMap<Uuid, Arc<str>> {
-        let members = self.members.members().into_iter();
+    /// Makes the way of a node to the other members.
+    pub(crate) fn of(config: &Config) -> Self {
+        let (members, caller) = config.masters.clone().map(|it| (it.members, it.caller)).unzip();
+        Self { members, ..Self::new(caller.unwrap_or_default()) }
+    }
+
+    /// Takes which nodes answer.
+    pub(crate) fn tell(&self, addresses: Addresses) {
+        *self.told.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+    }
+
+    /// Returns the nodes that answer.
+    pub(crate) fn alive(&self) -> Addresses {
+        let Some(members) = &self.members else {
+            return self.told.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        };
+        let members = members.members().into_iter();
         let alive = members.filter(|(_, health)| *health == Health::Alive);
         alive.map(|(member, _)| (member.uuid, member.address)).collect()
+    }
+
+    fn address(&self, node: Uuid) -> Option<Arc<str>> {
+        let Some(members) = &self.members else { return self.alive().remove(&node) };
+        members.members().into_iter().find_map(|(it, _)| (it.uuid == node).then_some(it.address))
     }
 
     /// Returns a connection to a node where that is now.
@@ -40,13 +65,8 @@ impl Peers {
     /// # Errors
     /// `Remote` where it is not in the cluster.
     pub(crate) fn channel(&self, node: Uuid) -> Result<Connection> {
-        let missing = || FsError::Remote {
-            kind: FsErrorKind::Unavailable,
-            reason: format!("node {node} is not in the cluster"),
-        };
-        let mut members = self.members.members().into_iter();
-        let found = members.find(|(member, _)| member.uuid == node);
-        let address = found.map(|(member, _)| member.address).ok_or_else(missing)?;
+        let missing = || FsError::unavailable(format!("node {node} is not in the cluster"));
+        let address = self.address(node).ok_or_else(missing)?;
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, channel)) = channels.get(&node).filter(|(at, _)| *at == address) {
             return Ok(channel.clone());
@@ -61,5 +81,6 @@ impl Peers {
 
 /// Says what another node failed with.
 pub(crate) fn remote(status: &Status) -> FsError {
-    FsError::Remote { kind: FsErrorKind::Retry, reason: status.message().to_owned() }
+    let kind = if status.code() == Code::DataLoss { FsErrorKind::Data } else { FsErrorKind::Retry };
+    FsError::Remote { kind, reason: status.message().to_owned() }
 }

@@ -1,11 +1,14 @@
 //! Reading files, and what has become of them.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, Stream, StreamExt as _, TryStreamExt as _};
+use uuid::Uuid;
 
+use super::chunks::holders::CONCURRENT_CHUNKS;
 use super::chunks::index;
 use super::chunks::references::Pins;
 use super::config::FileInfo;
@@ -15,9 +18,6 @@ use super::records::map::{File, Records};
 use super::records::record::{ChunkRef, Record, cut, within};
 use super::sdfs::Sdfs;
 use crate::raft::Index;
-
-/// Chunks of one file that are read at a time.
-const CHUNKS_AHEAD: usize = 2;
 
 /// A file that is being read.
 pub(crate) struct Reading {
@@ -33,6 +33,8 @@ pub(crate) struct Lent {
     pub(crate) chunks: Vec<ChunkRef>,
     /// What of the range lies behind all chunks.
     pub(crate) tail: Bytes,
+    /// Keep the chunks, whatever becomes of the file.
+    pub(crate) pins: Pins,
 }
 
 impl Sdfs {
@@ -77,7 +79,9 @@ impl Sdfs {
         let reads = stream::iter(parts).map(move |(id, part)| {
             let (fs, pins) = (self.clone(), Arc::clone(&pins));
             async move {
-                let bytes = fs.chunks().get(id).await?;
+                let chunks = fs.chunks().clone();
+                let threads = chunks.holders().threads.clone();
+                let bytes = threads.steadily(async move { chunks.get(id).await }).await?;
                 // The file's chunks stay until all of it was read.
                 drop(pins);
                 Ok(bytes.slice(part))
@@ -85,7 +89,7 @@ impl Sdfs {
         });
         let tail = record.tail_within(&range);
         let tail = stream::iter((!tail.is_empty()).then_some(Ok(tail)));
-        Ok(reads.buffered(CHUNKS_AHEAD).chain(tail).boxed())
+        Ok(reads.buffered(CONCURRENT_CHUNKS).chain(tail).boxed())
     }
 
     /// Returns the chunks of a file's content and then its index chunks; only these where one of them is lost.
@@ -95,7 +99,7 @@ impl Sdfs {
     pub(crate) async fn chunks_of(&self, path: &str) -> Result<Vec<ChunkRef>> {
         let (record, _pins) = self.table().get(path)?;
         let mut chunks = match self.chunks().resolve(&record.chunks).await {
-            Err(FsError::Corrupt { .. }) => Vec::new(),
+            Err(FsError::Corrupt { .. } | FsError::Remote { .. }) => Vec::new(),
             resolved => resolved?,
         };
         if record.chunks.is_indexed {
@@ -104,17 +108,30 @@ impl Sdfs {
         Ok(chunks)
     }
 
-    /// Lends a range of a file that has this etag and any chunks. They stay for a while, also where the file does
-    /// not.
+    /// Returns the nodes that own most of a file's bytes. One of many chunks has none: it is spread over all.
+    pub(crate) fn homes(&self, path: &str) -> Vec<Uuid> {
+        let Ok((record, _pins)) = self.table().get(path) else { return Vec::new() };
+        let (layout, mut owned) = (self.chunks().layout(), BTreeMap::<Uuid, u64>::new());
+        for chunk in record.chunks.chunks.iter().filter(|_| !record.chunks.is_indexed) {
+            for owner in layout.placement.owners(chunk.id.key()) {
+                *owned.entry(owner).or_default() += u64::from(chunk.length);
+            }
+        }
+        owned
+            .into_iter()
+            .filter_map(|(node, bytes)| (2 * bytes > record.size).then_some(node))
+            .collect()
+    }
+
+    /// Lends a range of a file that has this etag and any chunks.
     pub(crate) async fn lend(&self, path: &str, etag: &str, range: &Range<u64>) -> Option<Lent> {
-        let (record, _pins) = self.table().get(path).ok()?;
+        let (record, pins) = self.table().get(path).ok()?;
         if record.chunks.chunks.is_empty() || record.etag_text() != etag {
             return None;
         }
-        self.lease(record.chunks.ids());
         let chunks = self.chunks().resolve(&record.chunks).await.ok()?;
         let (start, chunks) = within(&chunks, range);
-        Some(Lent { start, chunks: chunks.to_vec(), tail: record.tail_within(range) })
+        Some(Lent { start, chunks: chunks.to_vec(), tail: record.tail_within(range), pins })
     }
 
     /// Returns the changes at or below a path behind an index, as they come: pages, each with the index up to which

@@ -1,39 +1,36 @@
 //! A node's files.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use rainstorm_engine::time::{ClockRef, Instant};
+use rainstorm_engine::time::ClockRef;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::chunks::chunk::ChunkId;
+use super::chunks::holders::CONCURRENT_CHUNKS;
 use super::chunks::own::Chunks;
 use super::chunks::references::{Pins, References};
 use super::chunks::tidy::Catalogue;
-use super::config::{Config, Masters};
-use super::error::{FsError, FsErrorKind, Result};
+use super::config::Config;
+use super::draft::{DRAFT_LIFETIME, Drafts};
+use super::error::{FsError, Result};
 use super::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
 use super::log::stored::StoredLog;
 use super::masters::{Lines, Network, Remote};
-use super::peers::Peers;
+use super::peers::{Addresses, Peers};
 use super::records::command::{Operation, Request, RequestId};
-use super::records::record::{ChunkRef, INLINE_BYTES};
+use super::records::record::INLINE_BYTES;
 use super::records::table::Table;
-use super::upload::{PutTarget, StoredChunk, Upload};
+use super::threads::Threads;
+use super::upload::{PutTarget, Upload};
+use crate::raft::Term;
 use crate::ring::epoch::Epoch;
 use crate::ring::inventory::comparison::{Answer, Summary};
-
-/// Chunks of one file that are written or read at a time.
-const CONCURRENT_CHUNKS: usize = 4;
-/// How long other nodes may take to read the chunks of a file that is removed meanwhile.
-const LEASE: Duration = Duration::from_mins(10);
 
 /// The files of a node. Cheap to clone. Disk work is done on the blocking threads of the runtime
 /// that opened it, whichever runtime calls.
@@ -49,14 +46,10 @@ struct Inner {
     table: Arc<Table>,
     replica: Replica,
     network: Option<Arc<Network>>,
-    /// The chunks of records that other nodes read by themselves, and when they asked last.
-    leases: Mutex<Leases>,
+    drafts: Mutex<Drafts>,
     /// Held while the tail of a file is moved into chunks.
     spilling: tokio::sync::Mutex<()>,
-    runtime: Handle,
 }
-
-type Leases = BTreeMap<Vec<ChunkId>, (Instant, Pins)>;
 
 impl Sdfs {
     /// Opens the files of a directory and recovers what was acknowledged. The current tokio
@@ -66,57 +59,63 @@ impl Sdfs {
     /// `Corrupt` where the log or a snapshot is damaged, `Version`, `Io`.
     pub async fn open(config: Config) -> Result<Self> {
         let files = config.clone();
-        let stored = blocking(&Handle::current(), move || StoredLog::open_or_found(&files)).await?;
+        let stored = Threads::current().blocking(move || StoredLog::open_or_found(&files)).await?;
         Self::start(config, stored).await
     }
 
     /// Opens the files of a directory whose log has been read.
     pub(crate) async fn start(config: Config, stored: StoredLog) -> Result<Self> {
-        let runtime = Handle::current();
-        let peers = config.masters.as_ref().map(|masters| {
-            let Masters { members, caller, .. } = masters.clone();
-            Arc::new(Peers::new(members, caller, runtime.clone()))
-        });
-        let network = peers.clone();
+        let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
+        let fs = Threads::current().blocking(open).await?;
+        tokio::spawn(fs.keep_tidy());
+        Ok(fs)
+    }
+
+    /// Starts the log beside a node's chunks, blocking on the disk.
+    pub(super) fn assemble(chunks: Chunks, config: Config, stored: StoredLog) -> Result<Self> {
         let network =
-            network.map(|peers| Arc::new(Network::new(config.node, peers, runtime.clone())));
-        let handle = runtime.clone();
-        let opened = blocking(&runtime, move || {
-            let chunks = Chunks::open(&config, peers)?;
-            let references = Arc::new(References::default());
-            let replica = replica::Config {
-                stored,
-                node: config.node,
-                clock: Arc::clone(&config.clock),
-                peers: network
-                    .clone()
-                    .map_or_else(|| Arc::new(Alone) as Arc<dyn LogPeers>, |it| Arc::new(Lines(it))),
-                lead: watch::Sender::default(),
-            };
-            let (replica, table) = Replica::open(replica, Arc::clone(&references), handle)?;
-            let runtime = Handle::current();
-            let (leases, spilling) = Default::default();
-            Ok(Inner {
-                config,
-                chunks,
-                references,
-                table,
-                replica,
-                network,
-                leases,
-                spilling,
-                runtime,
-            })
-        });
-        let inner = Arc::new(opened.await?);
-        // Only chunks of writes that a crash cut off are not needed now.
-        inner.chunks.ring_bell();
-        let (chunks, files) = (inner.chunks.clone(), Arc::downgrade(&inner));
-        runtime.spawn(chunks.keep_tidy(move || {
-            let inner = files.upgrade()?;
-            Some(Arc::new(Self { inner }) as Arc<dyn Catalogue>)
-        }));
-        Ok(Self { inner })
+            || Arc::new(Network::new(config.node, Arc::new(Peers::of(&config)), Handle::current()));
+        let network = config.masters.is_some().then(network);
+        let peers: Arc<dyn LogPeers> = match &network {
+            Some(network) => Arc::new(Lines(Arc::clone(network))),
+            None => Arc::new(Alone),
+        };
+        let (references, lead, drafts, spilling) = Default::default();
+        let replica = replica::Config {
+            stored,
+            node: config.node,
+            clock: Arc::clone(&config.clock),
+            peers,
+            lead,
+        };
+        let (replica, table) = Replica::open(replica, Arc::clone(&references), Handle::current())?;
+        let inner = Inner { config, chunks, references, table, replica, network, drafts, spilling };
+        Ok(Self { inner: Arc::new(inner) })
+    }
+
+    /// Keeps the node's disk in order for as long as the files are open.
+    pub(super) fn keep_tidy(&self) -> impl Future<Output = ()> + use<> {
+        // Chunks of writes that a crash cut off are not needed now.
+        self.inner.chunks.ring_bell();
+        let files = Arc::downgrade(&self.inner);
+        self.inner
+            .chunks
+            .clone()
+            .keep_tidy(move || Some(Arc::new(Self { inner: files.upgrade()? }) as _))
+    }
+
+    /// Returns the term in which this node leads.
+    ///
+    /// # Errors
+    /// `NotLeading`, or why nobody does.
+    pub(super) fn own_term(&self) -> Result<Term> {
+        let term = self.lead().borrow().own_term;
+        term.ok_or_else(|| self.name_the_missing(FsError::NotLeading))
+    }
+
+    /// Returns the nodes that answer.
+    pub(super) fn addresses(&self) -> Addresses {
+        self.inner.network.as_ref().map(|network| network.peers().alive()).unwrap_or_default()
     }
 
     /// Returns the node that has the files.
@@ -132,7 +131,7 @@ impl Sdfs {
 
     /// Returns the chunks of the cluster and of this node, which are where the log says.
     pub(crate) fn chunks(&self) -> &Chunks {
-        self.inner.chunks.lay_out(&self.epoch_now());
+        self.inner.chunks.holders().lay_out(&self.epoch_now());
         &self.inner.chunks
     }
 
@@ -158,14 +157,16 @@ impl Sdfs {
         self.table().inline_bytes() + bytes as u64 <= self.inner.config.inline_bytes_max
     }
 
-    /// Keeps chunks that are pinned now for a while longer.
-    pub(super) fn lease(&self, chunks: Vec<ChunkId>) {
-        let pins = self.inner.references.pin(chunks.clone());
-        self.leases().insert(chunks, (self.clock().instant(), pins));
+    pub(super) fn config(&self) -> &Config {
+        &self.inner.config
     }
 
-    fn leases(&self) -> MutexGuard<'_, Leases> {
-        self.inner.leases.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn references(&self) -> &Arc<References> {
+        &self.inner.references
+    }
+
+    pub(super) fn drafts(&self) -> MutexGuard<'_, Drafts> {
+        self.inner.drafts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the node of the masters' log.
@@ -181,34 +182,10 @@ impl Sdfs {
         self.inner.replica.catch_up().await.map_err(|error| self.name_the_missing(error))
     }
 
-    /// Says who is missing where that is why nobody leads.
-    fn name_the_missing(&self, error: FsError) -> FsError {
-        let (FsError::NotLeading, Some(masters)) = (&error, &self.inner.config.masters) else {
-            return error;
-        };
-        let voters = self.lead().borrow().voters.clone();
-        let missing = &voters - &self.chunks().reachable();
-        if missing.is_empty() || 2 * missing.len() < voters.len() {
-            return error;
-        }
-        let members = masters.members.list();
-        let name = |uuid: String| {
-            members
-                .iter()
-                .find(|member| member.uuid == uuid)
-                .map_or(uuid, |member| member.name.clone())
-        };
-        let mut names: Vec<_> = missing.iter().map(Uuid::to_string).map(name).collect();
-        names.sort();
-        let (voters, names) = (voters.len(), names.join(", "));
-        let reason = format!("there is no majority of the {voters} masters; missing: {names}");
-        FsError::Remote { kind: FsErrorKind::Unavailable, reason }
-    }
-
     /// Writes a file whose bytes are at hand. Returns its etag.
     pub(crate) async fn put(&self, pieces: Vec<Bytes>, target: PutTarget) -> Result<Uuid> {
         let size = pieces.iter().map(Bytes::len).sum::<usize>();
-        self.check_space(size as u64).await?;
+        self.check_space(size as u64)?;
         if size > INLINE_BYTES {
             self.catch_up().await?;
             // What cannot succeed should not write chunks first. The commit decides.
@@ -264,21 +241,10 @@ impl Sdfs {
         Ok(())
     }
 
-    /// Stores a chunk at its owners, and keeps it until somebody refers to it.
-    pub(crate) async fn store_chunk(&self, pieces: Vec<Bytes>) -> Result<StoredChunk> {
-        let (name, length) = (pieces.clone(), pieces.iter().map(Bytes::len).sum::<usize>());
-        let id = blocking(&self.inner.runtime, move || Ok(ChunkId::of(&name))).await?;
-        let pins = self.inner.references.pin(vec![id]);
-        self.chunks().put(id, pieces).await?;
-        Ok(StoredChunk { chunk: ChunkRef { id, length: length as u32 }, pins })
-    }
-
-    /// Refuses what would eat into what is held back of the disk.
-    pub(crate) async fn check_space(&self, needed_bytes: u64) -> Result<()> {
-        let Config { disk, directory, .. } = &self.inner.config;
-        let (disk, directory) = (Arc::clone(disk), directory.clone());
-        let check = move || disk.check_space(&directory, needed_bytes);
-        blocking(&self.inner.runtime, check).await
+    /// Refuses what would eat into what is held back of the disk. The kernel knows that without the disk, in less time
+    /// than it takes to wake another thread.
+    pub(crate) fn check_space(&self, needed_bytes: u64) -> Result<()> {
+        self.inner.config.disk.check_space(&self.inner.config.directory, needed_bytes)
     }
 
     /// Finds out what the index chunks list that have not been read yet.
@@ -320,12 +286,15 @@ impl Catalogue for Sdfs {
     }
 
     async fn unneeded(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkId>> {
+        let now = self.clock().instant();
+        self.drafts().retain(|_, (heard, _)| now.since(*heard) <= DRAFT_LIFETIME);
         let lead = self.lead().borrow().clone();
         if lead.own_term.is_some() {
-            // Others may have written since, if it does not lead any more.
             self.catch_up().await?;
-            let now = self.clock().instant();
-            self.leases().retain(|_, (asked, _)| now.since(*asked) <= LEASE);
+            // Catching up may have found another leader, whose pins are not known here.
+            if self.lead().borrow().own_term != lead.own_term {
+                return Err(FsError::NotLeading);
+            }
             self.read_indexes().await;
             return Ok(self.inner.references.unneeded(chunks));
         }
@@ -338,16 +307,5 @@ impl Catalogue for Sdfs {
 impl fmt::Debug for Sdfs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Sdfs").field("directory", &self.inner.config.directory).finish()
-    }
-}
-
-/// Runs blocking work on a runtime's blocking threads.
-async fn blocking<T: Send + 'static>(
-    runtime: &Handle,
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    match runtime.spawn_blocking(work).await {
-        Ok(result) => result,
-        Err(error) => Err(FsError::Failed { reason: format!("disk work did not finish: {error}") }),
     }
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use rainstorm_proto::chunks::Held;
+use rainstorm_proto::chunks;
 use rainstorm_proto::files as proto;
 use rainstorm_proto::files::files_server::Files;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::chunks::wire::held_chunk;
+use super::chunks::service::chunk_id;
+use super::chunks::wire::epoch_to_wire;
 use super::client::attributes;
 use super::client::store::{SdfsStore, check_path};
 use super::client::wire::{
@@ -24,7 +25,7 @@ use super::error::FsError;
 use super::reading::Lent;
 use super::records::command::{Condition, RequestId};
 use super::records::map::DirectoryListing;
-use super::records::record::etag_text;
+use super::records::record::{ChunkList, etag_text};
 use super::sdfs::Sdfs;
 use super::upload::{PutTarget, Upload};
 
@@ -64,21 +65,28 @@ impl Files for FilesServer {
             return Err(Status::invalid_argument("a write starts with its header"));
         };
         if let Some(size) = header.size {
-            self.fs.check_space(size).await.map_err(fs_status)?;
+            self.fs.check_space(size).map_err(fs_status)?;
         }
         let stall_max = if header.size.is_some() { PUT_STALL_MAX } else { UPLOAD_STALL_MAX };
-        let mut upload = self.fs.upload(put_target(header)?);
-        loop {
+        let target = put_target(header)?;
+        let mut upload = self.fs.upload(target.clone());
+        let staged = loop {
             match self.next_part(&mut parts, stall_max).await? {
                 Some(proto::put_request::Part::Data(bytes)) => store(&mut upload, bytes).await?,
-                Some(proto::put_request::Part::Commit(_)) => break,
+                Some(proto::put_request::Part::Commit(commit)) => break commit.chunks,
                 Some(proto::put_request::Part::Header(_)) => {
                     return Err(Status::invalid_argument("a write has one header"));
                 }
                 None => return Err(Status::cancelled("the write ended before its commit")),
             }
-        }
-        let etag = upload.complete().await.map_err(fs_status)?;
+        };
+        let staged = ChunkList::from_proto(&staged, false).map_err(fs_status)?.chunks;
+        let etag = if staged.is_empty() {
+            upload.complete().await
+        } else {
+            Box::pin(self.fs.put_staged(target, staged.into())).await
+        };
+        let etag = etag.map_err(fs_status)?;
         Ok(Response::new(proto::PutReply { etag: etag_text(etag) }))
     }
 
@@ -106,20 +114,66 @@ impl Files for FilesServer {
         let header = proto::GetHeader { info: Some(info), range: Some(range) };
         let header = proto::GetReply { part: Some(proto::get_reply::Part::Header(header)) };
         if let Some(etag) = result.meta.e_tag.as_deref().filter(|_| fetches)
-            && let Some(Lent { start, chunks, tail }) =
+            && let Some(Lent { start, chunks, tail, pins }) =
                 self.fs.lend(path.as_ref(), etag, &result.range).await
         {
-            let held = Held { chunks: chunks.iter().map(held_chunk).collect() };
-            let part = proto::get_reply::Part::Chunks(proto::Lent { start, held: Some(held) });
-            let parts = std::iter::once(part).chain(pieces(tail).map(proto::get_reply::Part::Data));
-            let replies = stream::iter(parts).map(|part| Ok(proto::GetReply { part: Some(part) }));
-            return Ok(Response::new(stream::iter([Ok(header)]).chain(replies).boxed()));
+            let chunks = ChunkList { chunks: chunks.into(), is_indexed: false }.to_proto();
+            let lent = proto::Lent { start, chunks, tail, epoch: self.fs.epoch_now().number };
+            let lent = proto::GetReply { part: Some(proto::get_reply::Part::Chunks(lent)) };
+            let pinning = stream::once(async move {
+                let _pins = pins;
+                std::future::pending().await
+            });
+            return Ok(Response::new(stream::iter([Ok(header), Ok(lent)]).chain(pinning).boxed()));
         }
         let data = result.into_stream().map_err(|error| status(&error));
         let data = data.map_ok(|bytes| stream::iter(pieces(bytes).map(Ok))).try_flatten();
         let data = data
             .map_ok(|bytes| proto::GetReply { part: Some(proto::get_reply::Part::Data(bytes)) });
         Ok(Response::new(stream::iter([Ok(header)]).chain(data).boxed()))
+    }
+
+    async fn ring(
+        &self,
+        _: Request<proto::RingRequest>,
+    ) -> Result<Response<proto::RingReply>, Status> {
+        let addresses = self.fs.addresses().into_iter();
+        let addresses = addresses.map(|(node, at)| (node.to_string(), at.to_string())).collect();
+        Ok(Response::new(proto::RingReply {
+            epoch: Some(epoch_to_wire(&self.fs.epoch_now())),
+            addresses,
+        }))
+    }
+
+    async fn stage(
+        &self,
+        request: Request<proto::StageRequest>,
+    ) -> Result<Response<proto::StageReply>, Status> {
+        let request = request.into_inner();
+        let write = request_id(&request.request_id, None)?.uuid;
+        if request.abandoned {
+            self.fs.drafts().remove(&write);
+            return Ok(Response::new(proto::StageReply::default()));
+        }
+        self.fs.check_space(0).map_err(fs_status)?;
+        let id = request.chunk.as_ref().map(|chunk| chunk_id(&chunk.hash)).transpose()?;
+        let known = self.fs.stage(write, id).map_err(fs_status)?;
+        if let Some((id, chunk)) = id.zip(request.chunk).filter(|(_, it)| !it.content.is_empty()) {
+            let content =
+                self.fs.chunks().holders().verified(id, chunk.content).await.map_err(fs_status)?;
+            self.fs.put_chunk(id, content).await.map_err(fs_status)?;
+        }
+        Ok(Response::new(proto::StageReply { epoch: self.fs.epoch_now().number, known }))
+    }
+
+    async fn fetch(
+        &self,
+        request: Request<chunks::GetRequest>,
+    ) -> Result<Response<chunks::Chunk>, Status> {
+        let hash = request.into_inner().hash;
+        // It shares no read that is under way here: that may be the very one that asks.
+        let content = self.fs.chunks().fetch(chunk_id(&hash)?).await.map_err(fs_status)?;
+        Ok(Response::new(chunks::Chunk { hash, content }))
     }
 
     async fn head(

@@ -68,7 +68,7 @@ async fn ranges_are_read_across_index_chunks_and_the_tail() {
         store.append(&path, piece.clone()).await.unwrap();
     }
     let all = pieces.concat();
-    for store in [store.clone(), store.fetching(fs.chunks().clone())] {
+    for store in [store.clone(), store.fetching(fs.chunks())] {
         for (from_end, length) in [(50_000, 50_000), (150, 100), (150, 50), (100, 1), (10, 10)] {
             let start = all.len() - from_end;
             let read = store.get_range(&path, start as u64..(start + length) as u64).await.unwrap();

@@ -8,13 +8,11 @@ use futures::future::BoxFuture;
 use uuid::Uuid;
 
 use super::chunks::chunk::CHUNK_BYTES;
-use super::chunks::index::{self, DIRECT_CHUNKS};
-use super::chunks::references::Pins;
+use super::draft::{Draft, StoredChunk};
 use super::error::{FsError, Result};
 use super::records::command::{Condition, Operation, Request, RequestId};
-use super::records::record::{ChunkList, ChunkRef, INLINE_BYTES, Record, length_of};
+use super::records::record::{INLINE_BYTES, Record};
 use super::sdfs::Sdfs;
-use crate::raft::Term;
 
 /// What is to be written.
 #[derive(Debug, Clone)]
@@ -26,59 +24,71 @@ pub(crate) struct PutTarget {
     pub(crate) attributes: Vec<(String, String)>,
 }
 
-/// A chunk that is on disk and pinned.
-#[derive(Debug)]
-pub(crate) struct StoredChunk {
-    pub(crate) chunk: ChunkRef,
-    pub(crate) pins: Pins,
+impl PutTarget {
+    /// Returns the request that writes it with the content of a record.
+    pub(super) fn request(self, content: Record) -> Request {
+        let Self { path, request_id: id, condition, attributes } = self;
+        let record = Record { etag: id.uuid, attributes, ..content };
+        Request { id, operation: Operation::Put { path, record, condition } }
+    }
 }
 
-/// Chunks that are stored for a request which is still to be submitted.
+/// The pieces of a chunk, and the place for what comes of storing it.
+pub(super) type Cut<T> = (Vec<Bytes>, Arc<OnceLock<T>>);
+
+/// Cuts bytes into chunks, and keeps their order while they are stored in any.
 #[derive(Debug)]
-pub(super) struct Staged {
-    fs: Sdfs,
-    /// In which this node led before the first was stored.
-    term: Option<Term>,
-    pins: Vec<Pins>,
+pub(super) struct Cutter<T> {
+    /// Bytes that do not fill a chunk yet.
+    buffer: Vec<Bytes>,
+    buffered_bytes: usize,
+    slots: Vec<Arc<OnceLock<T>>>,
 }
 
-impl Staged {
-    pub(super) fn new(fs: Sdfs) -> Self {
-        let term = fs.lead().borrow().own_term;
-        Self { fs, term, pins: Vec::new() }
+impl<T> Cutter<T> {
+    pub(super) fn new() -> Self {
+        Self { buffer: Vec::new(), buffered_bytes: 0, slots: Vec::new() }
     }
 
-    fn keep(&mut self, stored: StoredChunk) -> ChunkRef {
-        self.pins.push(stored.pins);
-        stored.chunk
-    }
-
-    pub(super) async fn store(&mut self, bytes: Bytes) -> Result<ChunkRef> {
-        let stored = self.fs.store_chunk(vec![bytes]).await?;
-        Ok(self.keep(stored))
-    }
-
-    /// Returns what a record says of these chunks, and stores index chunks where they are many.
-    pub(super) async fn list(&mut self, mut chunks: Vec<ChunkRef>) -> Result<ChunkList> {
-        let is_indexed = chunks.len() > DIRECT_CHUNKS;
-        if is_indexed {
-            for index in index::encode(&std::mem::take(&mut chunks)) {
-                chunks.push(self.store(index).await?);
+    /// Takes the next bytes and returns the chunks that they fill.
+    pub(super) fn push(&mut self, mut bytes: Bytes) -> Vec<Cut<T>> {
+        let mut full = Vec::new();
+        while !bytes.is_empty() {
+            let piece = bytes.split_to(bytes.len().min(CHUNK_BYTES - self.buffered_bytes));
+            self.buffered_bytes += piece.len();
+            self.buffer.push(piece);
+            if self.buffered_bytes == CHUNK_BYTES {
+                full.extend(self.cut());
             }
         }
-        Ok(ChunkList { chunks: chunks.into(), is_indexed })
+        full
     }
 
-    /// Has the request done that refers to the chunks.
+    /// Makes a chunk of what has come since the last one.
+    pub(super) fn cut(&mut self) -> Option<Cut<T>> {
+        if std::mem::take(&mut self.buffered_bytes) == 0 {
+            return None;
+        }
+        let slot = Arc::default();
+        self.slots.push(Arc::clone(&slot));
+        Some((std::mem::take(&mut self.buffer), slot))
+    }
+
+    /// Returns all that has come, if a record can hold it.
+    pub(super) fn small(&self) -> Option<Bytes> {
+        (self.slots.is_empty() && self.buffered_bytes <= INLINE_BYTES)
+            .then(|| self.buffer.concat().into())
+    }
+
+    /// Returns what has come of each chunk.
     ///
     /// # Errors
-    /// `NotLeading` where another master has led meanwhile: it knew nothing of the pins, and may have had the chunks
-    /// collected. Else those of the request.
-    pub(super) async fn submit(&mut self, request: Request) -> Result<()> {
-        if !self.pins.is_empty() && self.fs.lead().borrow().own_term != self.term {
-            return Err(FsError::NotLeading);
-        }
-        self.fs.submit(request, std::mem::take(&mut self.pins)).await
+    /// `Invalid` where one has failed or was not waited for.
+    pub(super) fn finish(&mut self) -> Result<Vec<T>> {
+        let stored = self.slots.drain(..).map(|slot| Arc::into_inner(slot)?.into_inner());
+        stored
+            .collect::<Option<_>>()
+            .ok_or_else(|| FsError::Invalid("part of the file was not stored".to_owned()))
     }
 }
 
@@ -89,41 +99,21 @@ pub(crate) type PendingChunk = BoxFuture<'static, Result<()>>;
 /// that are swept.
 #[derive(Debug)]
 pub(crate) struct Upload {
-    staged: Staged,
+    fs: Sdfs,
+    draft: Draft,
     target: PutTarget,
-    /// Bytes that do not fill a chunk yet.
-    buffer: Vec<Bytes>,
-    buffered_bytes: usize,
-    /// One per chunk that was cut, filled when it is stored.
-    slots: Vec<Arc<OnceLock<StoredChunk>>>,
+    cutter: Cutter<StoredChunk>,
 }
 
 impl Upload {
     pub(crate) fn new(fs: Sdfs, target: PutTarget) -> Self {
-        Self {
-            staged: Staged::new(fs),
-            target,
-            buffer: Vec::new(),
-            buffered_bytes: 0,
-            slots: Vec::new(),
-        }
+        Self { draft: fs.draft(), fs, target, cutter: Cutter::new() }
     }
 
     /// Takes the next bytes and returns the chunks that they fill. All must have been waited for
     /// before the upload is completed.
-    pub(crate) fn push(&mut self, mut bytes: Bytes) -> Vec<PendingChunk> {
-        let mut pending = Vec::new();
-        while self.buffered_bytes + bytes.len() >= CHUNK_BYTES {
-            let rest = bytes.split_off(CHUNK_BYTES - self.buffered_bytes);
-            self.buffer.push(bytes);
-            pending.push(self.cut_chunk());
-            bytes = rest;
-        }
-        if !bytes.is_empty() {
-            self.buffered_bytes += bytes.len();
-            self.buffer.push(bytes);
-        }
-        pending
+    pub(crate) fn push(&mut self, bytes: Bytes) -> Vec<PendingChunk> {
+        self.cutter.push(bytes).into_iter().map(|cut| self.store(cut)).collect()
     }
 
     /// Stores the last chunk and makes the file visible. Returns its etag.
@@ -131,49 +121,26 @@ impl Upload {
     /// # Errors
     /// `Invalid` where a chunk was not waited for; `AlreadyExists` or `Precondition` where the
     /// condition does not hold; `Full`, `Io`, `Failed`.
-    pub(crate) async fn complete(&mut self) -> Result<Uuid> {
-        let PutTarget { path, request_id: id, condition, attributes } = self.target.clone();
-        let mut record = Record { etag: id.uuid, attributes, ..Record::default() };
-        let is_small = self.slots.is_empty() && self.buffered_bytes <= INLINE_BYTES;
-        if is_small && self.staged.fs.has_inline_budget(self.buffered_bytes) {
-            record.tail = std::mem::take(&mut self.buffer).concat().into();
-            record.size = record.tail.len() as u64;
-            self.staged.fs.check_space(record.size).await?;
-        } else {
-            if self.buffered_bytes > 0 {
-                self.cut_chunk().await?;
-            }
-            let chunks = self.take_chunks()?;
-            record.size = length_of(&chunks);
-            record.chunks = self.staged.list(chunks).await?;
+    pub(crate) async fn complete(mut self) -> Result<Uuid> {
+        if let Some(tail) = self.cutter.small().filter(|all| self.fs.has_inline_budget(all.len())) {
+            let (etag, size) = (self.target.request_id.uuid, tail.len() as u64);
+            self.fs.check_space(size)?;
+            let request = self.target.request(Record { size, tail, ..Record::default() });
+            return self.fs.submit(request, Vec::new()).await.map(|()| etag);
         }
-        let operation = Operation::Put { path, record, condition };
-        self.staged.submit(Request { id, operation }).await?;
-        Ok(id.uuid)
+        if let Some(last) = self.cutter.cut() {
+            self.store(last).await?;
+        }
+        let chunks = self.cutter.finish()?.into_iter().map(|it| self.draft.keep(it)).collect();
+        Box::pin(self.fs.put_chunks(self.draft, self.target, chunks)).await
     }
 
-    fn cut_chunk(&mut self) -> PendingChunk {
-        let pieces = std::mem::take(&mut self.buffer);
-        self.buffered_bytes = 0;
-        let slot = Arc::new(OnceLock::new());
-        self.slots.push(Arc::clone(&slot));
-        let fs = self.staged.fs.clone();
+    fn store(&self, (pieces, slot): Cut<StoredChunk>) -> PendingChunk {
+        let (fs, threads) = (self.fs.clone(), self.fs.chunks().holders().threads.clone());
         Box::pin(async move {
-            let stored = fs.store_chunk(pieces).await?;
+            let stored = threads.steadily(async move { fs.store_chunk(pieces).await }).await?;
             slot.set(stored).expect("a chunk is stored once");
             Ok(())
         })
-    }
-
-    fn take_chunks(&mut self) -> Result<Vec<ChunkRef>> {
-        let mut chunks = Vec::with_capacity(self.slots.len());
-        for slot in std::mem::take(&mut self.slots) {
-            let stored = Arc::into_inner(slot).and_then(OnceLock::into_inner);
-            let stored = stored.ok_or_else(|| {
-                FsError::Invalid(format!("part of {} was not stored", self.target.path))
-            })?;
-            chunks.push(self.staged.keep(stored));
-        }
-        Ok(chunks)
     }
 }

@@ -179,6 +179,7 @@ impl FakeMembers {
             slots: 1,
             roles: vec![Role::Worker],
             zone: "".into(),
+            weight: 1,
             version: "".into(),
             leading_term: 0,
         };

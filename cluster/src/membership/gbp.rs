@@ -133,6 +133,7 @@ fn member_to_wire(member: &Member) -> wire::Member {
         slots: member.slots as u32,
         roles: member.roles.iter().map(role).collect(),
         zone: member.zone.to_string(),
+        weight: (member.weight != 1).then_some(member.weight.into()),
         version: member.version.to_string(),
         leading_term: member.leading_term,
     }
@@ -159,6 +160,7 @@ fn member_from_wire(member: &wire::Member, uuid: Uuid, incarnation: u64) -> Opti
         slots: member.slots as usize,
         roles,
         zone: text(&member.zone)?,
+        weight: member.weight.unwrap_or(1).try_into().ok()?,
         version: text(&member.version)?,
         leading_term: member.leading_term,
     })
@@ -195,6 +197,7 @@ mod tests {
             slots: 3,
             roles: vec![Role::Master, Role::Worker],
             zone: "a".into(),
+            weight: 200,
             version: "0.1.0".into(),
             leading_term: u64::MAX,
         }

@@ -81,6 +81,8 @@ pub struct Member {
     pub roles: Vec<Role>,
     /// What it shares a fate with, such as a rack; empty where nobody said.
     pub zone: Arc<str>,
+    /// Its share of the chunks, in comparison with others.
+    pub weight: u8,
     /// Of its program.
     pub version: Arc<str>,
     /// The term in which it leads the masters; 0 where it does not.

@@ -40,6 +40,7 @@ impl Node {
             slots: 1,
             roles: vec![Role::Worker],
             zone: "".into(),
+            weight: 1,
             version: version.into(),
             leading_term: 0,
         };

@@ -93,7 +93,7 @@ impl Monitor {
             all.count("sdfs_stored_bytes", bytes, "Bytes of the chunks on this disk");
             all.count("sdfs_available_bytes", space.available_bytes, "Room on this disk");
         }
-        let cache = self.chunks.cache_figures();
+        let cache = self.chunks.holders().cache_figures();
         all.count("cache_hits_total", cache.hits, "Chunks that were found in memory");
         all.count("cache_misses_total", cache.misses, "Chunks read from a disk or a node");
         all.count("cache_bytes", cache.held_bytes, "Bytes of chunks in memory");

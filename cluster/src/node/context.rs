@@ -73,6 +73,7 @@ pub(super) fn member(name: &str, address: &str, identity: Identity, config: &Con
         slots: slots.unwrap_or(0),
         roles: roles.into_iter().flatten().collect(),
         zone: zone.as_deref().unwrap_or_default().into(),
+        weight: config.weight,
         version: env!("CARGO_PKG_VERSION").into(),
         leading_term: 0,
     }

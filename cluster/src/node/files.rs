@@ -118,7 +118,7 @@ pub(super) async fn open_files(
 
 /// Returns the cluster's files, as a node with these of its own uses them.
 pub(super) fn store(own: Option<&Sdfs>, leader: &Route, chunks: &Chunks) -> Arc<dyn ObjectStore> {
-    let remote = RemoteStore::new(leader.clone()).fetching(chunks.clone());
+    let remote = RemoteStore::new(leader.clone()).fetching(chunks);
     match own {
         Some(files) => {
             let own = SdfsStore::new(files.clone());

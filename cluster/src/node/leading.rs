@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_engine::{ErrorKind, Result};
+use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::Context;
-use crate::fs::Sdfs;
+use crate::fs::{FsError, Sdfs};
 use crate::master::{self, Master};
 use crate::membership::{Gossip, Health, Member, Role};
 use crate::ring::epoch::Disk;
@@ -56,7 +57,10 @@ impl Leading {
             }
         }
         let follow = follow(files.clone(), context.clone(), gossip, takes_up, current.clone(), led);
-        let tasks = vec![tokio::spawn(follow), tokio::spawn(tend(files.clone(), context))];
+        let tasks = vec![
+            tokio::spawn(follow),
+            tokio::spawn(tend(files.clone(), context, current.subscribe())),
+        ];
         let tasks = tasks.into_iter().map(AbortOnDropHandle::new).collect();
         Ok(Self { files, current, tasks })
     }
@@ -140,7 +144,7 @@ async fn follow(
 }
 
 /// Has those masters decide that are there, and those nodes have chunks.
-async fn tend(files: Sdfs, context: Context) {
+async fn tend(files: Sdfs, context: Context, current: master::Current) {
     let (mut without_leader, mut watch) = (0, Watch::default());
     loop {
         context.clock.sleep(TEND_INTERVAL).await;
@@ -152,23 +156,32 @@ async fn tend(files: Sdfs, context: Context) {
         let lead = files.lead().borrow().clone();
         without_leader = if lead.leader.is_none() { without_leader + 1 } else { 0 };
         if without_leader == LOOKS_WITHOUT_LEADER {
-            let missing: Vec<_> = lead.voters.difference(&present).map(Uuid::to_string).collect();
-            let missing = missing.join(", ");
-            tracing::warn!(missing, "no master leads: most of those that vote have to be there");
+            let error = files.name_the_missing(FsError::NotLeading);
+            tracing::warn!(%error, "no master leads: most of those that vote have to be there");
+        }
+        if lead.voters.len() > 1 {
+            let files = files.clone();
+            let _ = tokio::task::spawn_blocking(move || files.keep_names()).await;
         }
         let leads_others = lead.own_term.is_some() && !(lead.is_alone() && present.len() == 1);
         if leads_others {
             files.replica().tend(present).await;
         }
         if lead.own_term.is_some() {
-            let disk = |member: &Member| Disk { zone: Arc::clone(&member.zone), weight: 1 };
+            let disk =
+                |member: &Member| Disk { zone: Arc::clone(&member.zone), weight: member.weight };
             let disks = alive.iter().map(|member| (member.uuid, disk(member))).collect();
-            let listed = context.members.list().into_iter();
-            let left = listed.filter(|member| member.state == "left");
-            let left = left.filter_map(|member| member.uuid.parse().ok()).collect();
-            files.tend_epoch(&mut watch, &disks, &left).await;
+            let master = current.borrow().clone();
+            let listed = master.map_or_else(|| context.members.list(), |master| master.members());
+            let left = those(&listed, |member| member.state == "left");
+            let maintained = those(&listed, |member| member.admin_state == "maintenance");
+            files.tend_epoch(&mut watch, &disks, &left, &maintained).await;
         } else {
             watch = Watch::default();
         }
     }
+}
+
+fn those(members: &[MemberStatus], are: impl Fn(&&MemberStatus) -> bool) -> BTreeSet<Uuid> {
+    members.iter().filter(are).filter_map(|member| member.uuid.parse().ok()).collect()
 }

@@ -60,6 +60,8 @@ pub struct Config {
     pub advertise: Option<String>,
     /// What it shares a fate with, such as a rack.
     pub zone: Option<String>,
+    /// Its share of the chunks in comparison with others; default 1. With 0 it owns none.
+    pub weight: u8,
     /// The cluster's key. Without one only this machine is to reach the node.
     pub key: Option<ClusterKey>,
     /// Whether it is one of the masters, which keep the cluster's files and of which one leads.
@@ -91,6 +93,7 @@ impl Config {
             metrics_listen: None,
             advertise: None,
             zone: None,
+            weight: 1,
             key: None,
             master: true,
             takes_up: false,

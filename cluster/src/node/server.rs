@@ -15,6 +15,7 @@ use tonic::transport::Server;
 
 use super::Config;
 use super::logging::Logging;
+use crate::dial::FRAME_BYTES_MAX;
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::{ChunksServer, FilesServer, MastersServer};
 use crate::key::ClusterKey;
@@ -94,6 +95,7 @@ pub(super) fn serve(
     let guard = refusals.clone();
     let server = worker::tuned(Server::builder())
         .accept_http1(true)
+        .max_frame_size(FRAME_BYTES_MAX)
         .layer(InterceptorLayer::new(move |request| guard.guard(&caller, request)))
         .add_routes(http::routes(parts.clone()))
         .add_service(parts.service())

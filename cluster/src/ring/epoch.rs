@@ -32,6 +32,13 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
 }
 
+impl Node {
+    /// Tells whether it owns any keys.
+    pub(crate) fn owns(&self) -> bool {
+        self.state == State::Active && self.disk.weight > 0
+    }
+}
+
 /// What a node has to do with chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
@@ -102,13 +109,16 @@ impl Epoch {
         if state == State::Leaving {
             return Ok(self.clone());
         }
-        let active = self.nodes.values().filter(|node| node.state == State::Active).count();
-        if state == State::Active && active == 1 {
+        if !self.nodes.iter().any(|(other, it)| *other != node && it.owns()) {
             return Err(Refusal::Last);
         }
         let mut next = self.clone();
         next.set_state(node, State::Leaving);
         Ok(next.numbered())
+    }
+
+    pub(crate) fn is_leaving(&self, node: Uuid) -> bool {
+        self.nodes.get(&node).is_some_and(|it| it.state == State::Leaving)
     }
 
     fn numbered(mut self) -> Self {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::epoch::{Epoch, Node, State};
+use super::epoch::{Epoch, Node};
 use super::keys::{Key, KeyRange};
 
 /// Points of a node of weight 1. More spread chunks more evenly, and each costs memory and time.
@@ -59,7 +59,7 @@ impl Placement {
         let placed = |(uuid, node): (&Uuid, &Node)| Placed {
             uuid: *uuid,
             zone: Arc::clone(&node.disk.zone),
-            owns: node.state == State::Active && node.disk.weight > 0,
+            owns: node.owns(),
         };
         let nodes: Vec<Placed> = epoch.nodes.iter().map(placed).collect();
         let mut points = Vec::new();
@@ -168,7 +168,7 @@ mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
 
-    use super::super::epoch::Disk;
+    use super::super::epoch::{Disk, State};
     use super::*;
 
     fn epoch(replicas: usize, nodes: impl IntoIterator<Item = (u128, State, u8, u8)>) -> Epoch {

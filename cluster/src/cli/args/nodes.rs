@@ -202,6 +202,9 @@ pub(crate) struct Master {
     /// What this node shares its fate with, such as a rack
     #[arg(long, value_name = "ZONE", value_parser = node_name)]
     pub(crate) zone: Option<String>,
+    /// How much of the files it keeps in comparison with others; 0: nothing
+    #[arg(long, value_name = "N", default_value = "1")]
+    pub(crate) weight: u8,
     /// Keep data in this directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
@@ -239,6 +242,9 @@ pub(crate) struct Worker {
     /// What this node shares its fate with, such as a rack
     #[arg(long, value_name = "ZONE", value_parser = node_name)]
     pub(crate) zone: Option<String>,
+    /// How much of the files it keeps in comparison with others; 0: nothing
+    #[arg(long, value_name = "N", default_value = "1")]
+    pub(crate) weight: u8,
     /// Serve /metrics, /healthz and /readyz here, too: at --listen they need the cluster's key, if it has one
     #[arg(long, value_name = "ADDR:PORT")]
     pub(crate) metrics_listen: Option<SocketAddr>,

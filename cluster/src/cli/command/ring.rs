@@ -216,7 +216,7 @@ pub(super) async fn whole(known: &Known, chunks: &[HeldChunk]) -> BTreeMap<Uuid,
         let mut found = Vec::new();
         for some in chunks.chunks(CONFIRMED_MAX) {
             let hashes = some.iter().map(|chunk| chunk.hash.clone()).collect();
-            let confirmed = client.confirm(ConfirmRequest { hashes }).await;
+            let confirmed = client.confirm(ConfirmRequest { hashes, listed: false }).await;
             found.extend(confirmed.map(|reply| reply.into_inner().hashes).unwrap_or_default());
         }
         whole.insert(*node, found);

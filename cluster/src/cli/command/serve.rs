@@ -19,8 +19,18 @@ use crate::node::{self, Node, StartError};
 
 /// Serves as a master until it is asked to stop.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
-    let Master { data, name, join, listen, advertise, zone, metrics_listen, logs, end_with_stdin } =
-        arguments;
+    let Master {
+        data,
+        name,
+        join,
+        listen,
+        advertise,
+        zone,
+        weight,
+        metrics_listen,
+        logs,
+        end_with_stdin,
+    } = arguments;
     check_listen(listen, advertise.as_deref(), context)?;
     join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
@@ -29,6 +39,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         name,
         advertise,
         zone,
+        weight,
         key,
         join,
         metrics_listen,
@@ -95,6 +106,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
             name: arguments.name.clone(),
             advertise: arguments.advertise.clone(),
             zone: arguments.zone.clone(),
+            weight: arguments.weight,
             key: context.key.clone(),
             master: false,
             join: arguments.join.clone(),

@@ -64,12 +64,6 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
         }
     }
 
-    /// Forgets a chunk.
-    pub(crate) fn remove(&mut self, key: &K) {
-        self.probation.remove(key);
-        self.protected.remove(key);
-    }
-
     pub(crate) fn figures(&self) -> CacheFigures {
         CacheFigures { hits: self.hits, misses: self.misses, held_bytes: self.held_bytes() as u64 }
     }

@@ -12,8 +12,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
-use super::cache::{ByteCache, CacheFigures};
-use crate::fs::disk::{DiskRef, directory_of};
+use crate::fs::disk::{DiskRef, Space, directory_of};
 use crate::fs::error::{FsError, Result};
 use crate::ring::inventory::{Held, Inventory};
 use crate::ring::keys::{Key, key_of};
@@ -51,6 +50,10 @@ impl ChunkId {
         &self.0
     }
 
+    pub(crate) fn to_wire(self) -> Bytes {
+        Bytes::copy_from_slice(&self.0)
+    }
+
     /// Returns where on the ring it lies.
     pub(crate) fn key(&self) -> Key {
         key_of(&self.0)
@@ -81,7 +84,7 @@ pub(crate) struct ChunkStore {
     incoming: PathBuf,
     /// Numbers writes.
     next: AtomicU64,
-    cache: Mutex<ByteCache<ChunkId>>,
+
     held: Mutex<Inventory>,
     /// Whether nothing is removed any more; locked while something is. Readers never take it.
     closed: Mutex<bool>,
@@ -93,13 +96,13 @@ pub(crate) struct ChunkStore {
 
 impl ChunkStore {
     /// Opens the chunks below a directory and removes what an earlier process did not finish.
-    pub(crate) fn open(disk: DiskRef, directory: &Path, cache_bytes: usize) -> Result<Self> {
+    pub(crate) fn open(disk: DiskRef, directory: &Path) -> Result<Self> {
         let store = Self {
             disk,
             chunks: directory.join("chunks"),
             incoming: directory.join("incoming"),
             next: AtomicU64::new(1),
-            cache: Mutex::new(ByteCache::new(cache_bytes)),
+
             held: Mutex::default(),
             closed: Mutex::new(false),
             groups: Mutex::default(),
@@ -120,20 +123,36 @@ impl ChunkStore {
     /// Stores a chunk durably. One that is there and whole is kept.
     pub(crate) fn put(&self, id: &ChunkId, pieces: &[Bytes]) -> Result<()> {
         let path = self.path(id);
-        let is_held = {
-            // Whoever is about to remove it learns that it is wanted, or has finished.
-            let _not_removing = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
-            self.held().touch(id.as_bytes(), self.number())
-        };
+        let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
+        self.disk.check_space(&self.incoming, length.into())?;
+        let is_held = self.touch(id);
         self.create_group(directory_of(&path))?;
         if !is_held || self.read_verified(id).is_err() {
             self.write(&path, pieces).map_err(FsError::io(format!("write chunk {id}")))?;
         }
         // Also where it was there: the process that wrote it may have been killed before this.
         self.sync_directory(directory_of(&path))?;
-        let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         self.held().insert(*id.as_bytes(), Held { length, touched: self.number() });
         Ok(())
+    }
+
+    /// Tells whether a chunk is whole and durable. A removal that was decided before does not happen then: of two
+    /// nodes that each rely on the other's copy, one keeps its own.
+    pub(crate) fn confirm(&self, id: &ChunkId) -> bool {
+        self.touch(id)
+            && self.read(id).is_ok()
+            && self.sync_directory(directory_of(&self.path(id))).is_ok()
+    }
+
+    /// Tells whether a chunk is held. Whoever is about to remove it learns that it is wanted, or has finished.
+    fn touch(&self, id: &ChunkId) -> bool {
+        let _not_removing = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+        self.held().touch(id.as_bytes(), self.number())
+    }
+
+    pub(crate) fn space(&self) -> Result<Space> {
+        let context = format!("ask for the free space of {}", self.incoming.display());
+        self.disk.space(&self.incoming).map_err(FsError::io(context))
     }
 
     fn number(&self) -> u64 {
@@ -146,49 +165,18 @@ impl ChunkStore {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a chunk's bytes, verified.
+    /// Returns a chunk's bytes, verified. One that is not whole does not count as held any more.
     ///
     /// # Errors
     /// `Corrupt` where it is missing or damaged, `Io`.
     pub(crate) fn read(&self, id: &ChunkId) -> Result<Bytes> {
-        if let Some(bytes) = self.cached(id) {
-            return Ok(bytes);
-        }
         let read = self.read_verified(id);
-        self.note_damage(id, &read);
-        if let Ok(bytes) = &read {
-            self.keep_hot(id, bytes);
-        }
-        read
-    }
-
-    /// Tells whether a chunk is on the disk and whole. One that is not does not count as held any more.
-    pub(crate) fn is_whole(&self, id: &ChunkId) -> bool {
-        let read = self.read_verified(id);
-        self.note_damage(id, &read);
-        read.is_ok()
-    }
-
-    fn note_damage(&self, id: &ChunkId, read: &Result<Bytes>) {
-        if let Err(FsError::Corrupt { what, reason }) = read
+        if let Err(FsError::Corrupt { what, reason }) = &read
             && self.held().remove(id.as_bytes()).is_some()
         {
             tracing::warn!(what, reason, "a chunk is damaged, and will be brought again");
         }
-    }
-
-    pub(crate) fn cache_figures(&self) -> CacheFigures {
-        self.locked_cache().figures()
-    }
-
-    /// Keeps a chunk of another node in memory. Does not block.
-    pub(crate) fn keep_hot(&self, id: &ChunkId, bytes: &Bytes) {
-        self.locked_cache().insert(*id, bytes.clone());
-    }
-
-    /// Returns a chunk's bytes if they are in memory; does not block.
-    pub(crate) fn cached(&self, id: &ChunkId) -> Option<Bytes> {
-        self.locked_cache().get(id)
+        read
     }
 
     /// Removes chunks that nobody has wanted since each was `touched`, and returns how many.
@@ -211,7 +199,6 @@ impl ChunkStore {
                 }
                 _ => {}
             }
-            self.locked_cache().remove(id);
             removed += 1;
         }
         Ok(removed)
@@ -305,11 +292,6 @@ impl ChunkStore {
         }
         Ok(content)
     }
-
-    fn locked_cache(&self) -> std::sync::MutexGuard<'_, ByteCache<ChunkId>> {
-        // A cache that a panic left is still a cache.
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Magic, version, features, length, and room.
@@ -331,13 +313,13 @@ mod tests {
     use crate::fs::disk::simulated::{Call, Fault, SimulatedDisk};
 
     fn open(directory: &Path) -> ChunkStore {
-        ChunkStore::open(Arc::new(RealDisk::default()), directory, 0).unwrap()
+        ChunkStore::open(Arc::new(RealDisk::default()), directory).unwrap()
     }
 
     /// Returns a store on a simulated disk, and a chunk that it has.
     fn simulated() -> (SimulatedDisk, ChunkStore, ChunkId) {
         let disk = SimulatedDisk::default();
-        let store = ChunkStore::open(disk.shared(), Path::new("/node"), 0).unwrap();
+        let store = ChunkStore::open(disk.shared(), Path::new("/node")).unwrap();
         let id = ChunkId::of(&["rain".into()]);
         store.put(&id, &["rain".into()]).unwrap();
         (disk, store, id)
@@ -385,6 +367,9 @@ mod tests {
         store.put(&id, &[Bytes::from_static(b"rain")]).unwrap();
         assert_eq!(store.remove(&[(id, seen)]).unwrap(), 0);
         let seen = store.held().get(id.as_bytes()).unwrap();
+        assert!(store.confirm(&id));
+        assert_eq!(store.remove(&[(id, seen)]).unwrap(), 0, "another node relies on it");
+        let seen = store.held().get(id.as_bytes()).unwrap();
         assert_eq!(store.remove(&[(id, seen)]).unwrap(), 1);
         assert!(!store.path(&id).exists() && store.held().len() == 0);
     }
@@ -397,9 +382,9 @@ mod tests {
         std::thread::scope(|scope| {
             scope.spawn(|| store.remove(&[(id, seen)]).unwrap());
             disk.wait_for_stall();
-            let are_free = store.held.try_lock().is_ok() && store.cache.try_lock().is_ok();
+            let is_free = store.held.try_lock().is_ok();
             disk.resume();
-            assert!(are_free);
+            assert!(is_free);
         });
     }
 

@@ -2,6 +2,8 @@
 
 pub(crate) mod cache;
 pub(crate) mod chunk;
+pub(crate) mod holder;
+pub(crate) mod holders;
 pub(crate) mod index;
 pub(crate) mod own;
 pub(crate) mod references;

@@ -75,6 +75,10 @@ impl References {
         Pins { references: Arc::clone(self), chunks }
     }
 
+    pub(crate) fn is_needed(&self, chunk: &ChunkId) -> bool {
+        self.locked().needs.contains_key(chunk)
+    }
+
     /// Returns those of some chunks that nobody needs.
     pub(crate) fn unneeded(&self, mut chunks: Vec<ChunkId>) -> Vec<ChunkId> {
         let inner = self.locked();

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::wire::{host_to_wire, message_to_wire};
 use crate::fs::error::{FsError, Result};
 use crate::fs::peers::Peers;
+use crate::membership::{Health, Member, MembershipRef};
 use crate::ring::chord::{Chord, Config, Effect, Host, Lookup, Message};
 use crate::ring::keys::Key;
 use crate::ring::placement::points_by;
@@ -26,6 +27,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// A node's place on the ring.
 pub(crate) struct Router {
     own: Host,
+    members: MembershipRef,
     peers: Arc<Peers>,
     clock: ClockRef,
     runtime: Handle,
@@ -38,22 +40,38 @@ pub(crate) struct Router {
 
 impl Router {
     /// Begins a ring, which becomes one with that of the members as soon as there are others.
-    pub(crate) fn new(own: Uuid, peers: Arc<Peers>, clock: ClockRef, runtime: Handle) -> Self {
+    pub(crate) fn new(
+        own: Uuid,
+        members: MembershipRef,
+        peers: Arc<Peers>,
+        clock: ClockRef,
+    ) -> Self {
         let seed = crate::identity::unique_id().as_u64_pair().0;
+        let member = members.members().into_iter().find(|(member, _)| member.uuid == own);
+        let points = member.map_or(points_by(1), |(member, _)| host(member).points);
         // Others know its address by the membership.
-        let own = Host { uuid: own, address: "".into(), points: points_by(1) };
+        let own = Host { uuid: own, address: "".into(), points };
         let chord = Chord::new(Config::default(), own.clone(), Vec::new(), clock.instant(), seed);
         let (searches, bell) = (Mutex::default(), Notify::new());
-        Self { own, peers, clock, runtime, chord: Mutex::new(chord), searches, bell }
+        Self {
+            own,
+            members,
+            peers,
+            clock,
+            runtime: Handle::current(),
+            chord: Mutex::new(chord),
+            searches,
+            bell,
+        }
     }
 
     /// Keeps the place for as long as this runs.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut members = Vec::new();
         loop {
-            let alive = self.peers.alive().into_iter();
-            let alive: Vec<Host> =
-                alive.map(|(uuid, address)| Host { uuid, address, points: points_by(1) }).collect();
+            let alive =
+                self.members.members().into_iter().filter(|(_, health)| *health == Health::Alive);
+            let alive: Vec<Host> = alive.map(|(member, _)| host(member)).collect();
             let now = self.clock.instant();
             let mut effects = Vec::new();
             let due = {
@@ -130,6 +148,11 @@ impl Router {
         // A state that a panic left is repaired by the protocol, as after a crash.
         self.chord.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A node without weight owns nothing, and helps to find the way all the same.
+fn host(Member { uuid, address, weight, .. }: Member) -> Host {
+    Host { uuid, address, points: points_by(weight.max(1)) }
 }
 
 impl fmt::Debug for Router {

@@ -5,7 +5,8 @@ use rainstorm_proto::chunks as proto;
 use rainstorm_proto::chunks::chunks_server;
 use tonic::{Request, Response, Status};
 
-use super::chunk::{ChunkId, ChunkStore};
+use super::chunk::ChunkId;
+use super::holder::{Holder as _, Proof};
 use super::own::Chunks;
 use super::wire::{host_to_wire, message_from_wire};
 use crate::fs::server::fs_status;
@@ -22,11 +23,8 @@ impl chunks_server::Chunks for ChunksServer {
     ) -> Result<Response<proto::PutReply>, Status> {
         let proto::Chunk { hash, content } = request.into_inner();
         let id = chunk_id(&hash)?;
-        if ChunkId::of(std::slice::from_ref(&content)) != id {
-            let text = format!("the bytes of chunk {id} do not have its hash");
-            return Err(Status::invalid_argument(text));
-        }
-        self.0.put_here(id, vec![content]).await.map_err(fs_status)?;
+        let content = self.0.holders().verified(id, content).await.map_err(fs_status)?;
+        self.0.shelf().put(id, content).await.map_err(fs_status)?;
         Ok(Response::new(proto::PutReply {}))
     }
 
@@ -43,18 +41,11 @@ impl chunks_server::Chunks for ChunksServer {
         &self,
         request: Request<proto::ConfirmRequest>,
     ) -> Result<Response<proto::ConfirmReply>, Status> {
-        let hashes = request.into_inner().hashes;
+        let proto::ConfirmRequest { hashes, listed } = request.into_inner();
         let ids = hashes.iter().map(chunk_id).collect::<Result<Vec<_>, _>>()?;
-        let read = move |store: &ChunkStore| {
-            let held = store.held().len();
-            let whole = ids.into_iter().filter(|id| store.is_whole(id));
-            let whole = whole.map(|id| Bytes::copy_from_slice(id.as_bytes())).collect();
-            Ok((whole, store.held().len() < held))
-        };
-        let (hashes, is_any_damaged) = self.0.blocking(read).await.map_err(fs_status)?;
-        if is_any_damaged {
-            self.0.ring_bell();
-        }
+        let proof = if listed { Proof::Listed } else { Proof::Read };
+        let had = self.0.shelf().which(ids, proof).await.map_err(fs_status)?;
+        let hashes = had.into_iter().map(ChunkId::to_wire).collect();
         Ok(Response::new(proto::ConfirmReply { hashes }))
     }
 
@@ -78,16 +69,27 @@ impl chunks_server::Chunks for ChunksServer {
         Ok(Response::new(proto::FindReply { hosts, hops: found.hops() }))
     }
 
+    async fn dismiss(
+        &self,
+        _: Request<proto::DismissRequest>,
+    ) -> Result<Response<proto::DismissReply>, Status> {
+        Ok(Response::new(proto::DismissReply { ends: self.0.dismiss() }))
+    }
+
     async fn describe(
         &self,
         _: Request<proto::DescribeRequest>,
     ) -> Result<Response<proto::DescribeReply>, Status> {
         let (chunks, bytes, space) = self.0.stock().await.map_err(fs_status)?;
+        let cache = self.0.holders().cache_figures();
         Ok(Response::new(proto::DescribeReply {
             chunks: chunks as u64,
             bytes,
             available_bytes: space.available_bytes,
             total_bytes: space.total_bytes,
+            cache_hits: cache.hits,
+            cache_misses: cache.misses,
+            cache_bytes: cache.held_bytes,
         }))
     }
 }

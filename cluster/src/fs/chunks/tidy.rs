@@ -9,21 +9,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
+use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
-use rainstorm_engine::time::{Clock as _, SystemClock};
-use rainstorm_proto::chunks as proto;
-use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::chunk::ChunkId;
-use super::own::{Chunks, Layout};
+use super::holder::{Holder as _, Proof};
+use super::holders::Layout;
+use super::own::Chunks;
 use crate::dial::Route;
-use crate::fs::config::{Config, Masters};
+use crate::fs::config::Config;
 use crate::fs::error::{FsError, Result};
 use crate::fs::masters::Remote;
-use crate::fs::peers::Peers;
+use crate::fs::threads::Threads;
 use crate::ring::epoch::Epoch;
 use crate::ring::inventory::comparison::{Answer, Comparison, Difference, Summary};
 use crate::ring::inventory::{ChunkHash, Held};
@@ -32,7 +31,9 @@ use crate::ring::keys::KeyRange;
 /// Time between two looks, if nobody rings.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Chunks that are brought at a time.
-const CONCURRENT: usize = 4;
+const CONCURRENT: usize = 2;
+/// How fast each of them is, at most: readers and writers need the disks too.
+const BYTES_PER_SECOND: f64 = 64e6;
 /// Chunks in one question to the masters, and to owners, who read each of them.
 const ASKED_MAX: usize = 10_000;
 const CONFIRMED_MAX: usize = 64;
@@ -61,34 +62,31 @@ impl Chunks {
         config: Config,
         leader: Route,
     ) -> Result<(Self, AbortOnDropHandle<()>)> {
-        let runtime = Handle::current();
-        let peers = config.masters.clone().map(|Masters { members, caller, .. }| {
-            Arc::new(Peers::new(members, caller, runtime.clone()))
-        });
-        let opened = runtime.spawn_blocking(move || Self::open(&config, peers)).await;
-        let chunks =
-            opened.map_err(|error| FsError::Failed { reason: error.to_string() }).flatten()?;
+        let chunks = Threads::current().blocking(move || Self::open(&config)).await?;
+        chunks.ring_bell();
         let master = move || Some(Arc::new(Remote::new(leader.get().1)) as Arc<dyn Catalogue>);
-        let tidying = runtime.spawn(chunks.clone().keep_tidy(master));
+        let tidying = tokio::spawn(chunks.clone().keep_tidy(master));
         Ok((chunks, AbortOnDropHandle::new(tidying)))
     }
 
     /// Keeps the disk in order for as long as `catalogue` returns something.
     pub(crate) async fn keep_tidy(self, catalogue: impl Fn() -> Option<Arc<dyn Catalogue>>) {
-        let (mut checked, mut check_due) = (ChunkHash::default(), SystemClock.instant() + INTERVAL);
+        let clock = &self.holders().clock;
+        let (mut checked, mut check_due) = (ChunkHash::default(), clock.instant() + INTERVAL);
         loop {
             tokio::select! {
-                () = self.bell().notified() => {}
-                () = SystemClock.sleep(INTERVAL) => {}
+                biased;
+                () = self.shelf().bell.notified() => {}
+                () = clock.sleep(INTERVAL) => {}
             }
             let Some(catalogue) = catalogue() else { return };
             if let Err(error) = self.tidy(catalogue.as_ref()).await {
                 tracing::debug!(error = %error, "chunks are looked through later");
             }
             // However often the bell rings.
-            if SystemClock.instant() >= check_due {
+            if clock.instant() >= check_due {
                 checked = self.check_next(checked).await;
-                check_due = SystemClock.instant() + INTERVAL;
+                check_due = clock.instant() + INTERVAL;
             }
         }
     }
@@ -97,11 +95,8 @@ impl Chunks {
     async fn check_next(&self, checked: ChunkHash) -> ChunkHash {
         let next = self.store().held().after(&checked);
         if let Some(hash) = next {
-            let id = ChunkId::of_hash(hash);
-            let is_whole = self.blocking(move |store| Ok(store.is_whole(&id))).await;
-            if !is_whole.unwrap_or(true) {
-                self.ring_bell();
-            }
+            // What is damaged rings the bell.
+            let _ = self.shelf().get(ChunkId::of_hash(hash)).await;
         }
         next.unwrap_or_default()
     }
@@ -112,7 +107,7 @@ impl Chunks {
     /// Where the masters do not answer, and `Io`. What was done until then stays.
     pub(crate) async fn tidy(&self, catalogue: &dyn Catalogue) -> Result<usize> {
         let _one_at_a_time = self.tidying().lock().await;
-        self.lay_out(&catalogue.epoch().await?);
+        self.holders().lay_out(&catalogue.epoch().await?);
         let layout = self.layout();
         let owned = &layout.owned;
         let Difference { only_here, only_there } = self.compare(catalogue, owned.clone()).await?;
@@ -148,20 +143,36 @@ impl Chunks {
         }
     }
 
-    /// Gets chunks here that this node should have.
-    async fn bring(&self, missing: Vec<ChunkId>) {
-        let bring = |id| async move {
-            let brought = match self.get(id).await {
-                Ok(content) => self.put_here(id, vec![content]).await,
-                Err(error) => Err(error),
-            };
-            brought.err()
-        };
-        let failed = stream::iter(missing).map(bring).buffer_unordered(CONCURRENT);
-        let failed: Vec<_> = failed.filter_map(std::future::ready).collect().await;
-        if let Some(error) = failed.last() {
-            tracing::warn!(chunks = failed.len(), error = %error, "chunks of files are not found");
+    /// Gets chunks here that this node should have, first those that the fewest other owners have.
+    async fn bring(&self, mut missing: Vec<ChunkId>) {
+        let (layout, mut copies) = (self.layout(), BTreeMap::new());
+        for some in missing.chunks(ASKED_MAX) {
+            let counted = self.count(by_owner(&layout, some), Proof::Listed);
+            copies.extend(self.holders().in_time(counted).await.unwrap_or_default());
         }
+        missing.sort_by_key(|id| copies.get(id).copied());
+        let mut brought =
+            stream::iter(missing).map(|id| self.bring_one(id)).buffer_unordered(CONCURRENT);
+        let mut failed = Vec::new();
+        while !matches!(failed.last(), Some(FsError::Full { .. }))
+            && let Some(outcome) = brought.next().await
+        {
+            failed.extend(outcome.err());
+        }
+        if let Some(error) = failed.last() {
+            tracing::warn!(chunks = failed.len(), error = %error, "chunks of files are not brought here");
+        }
+    }
+
+    /// Copies a chunk to this disk, past the cache.
+    async fn bring_one(&self, id: ChunkId) -> Result<()> {
+        let clock = &self.holders().clock;
+        let began = clock.instant();
+        let content = self.holders().fetch(id).await?;
+        let time = Duration::from_secs_f64(content.len() as f64 / BYTES_PER_SECOND);
+        self.shelf().put(id, content).await?;
+        clock.sleep_until(began + time).await;
+        Ok(())
     }
 
     /// Removes what nobody needs, and what all owners have.
@@ -173,74 +184,88 @@ impl Chunks {
     ) -> Result<usize> {
         let unneeded = catalogue.unneeded(spare.iter().map(|(id, _)| *id).collect()).await?;
         let unneeded: BTreeSet<ChunkId> = unneeded.into_iter().collect();
-        let (mut gone, needed): (Vec<_>, Vec<_>) =
+        let (mut gone, mut needed): (Vec<_>, Vec<_>) =
             spare.into_iter().partition(|(id, _)| unneeded.contains(id));
-        let foreign = needed.into_iter().filter(|(id, _)| {
-            !layout.placement.owners(id.key()).is_empty()
-                && !layout.placement.owns(self.own(), id.key())
-        });
-        gone.extend(self.had_by_owners(layout, foreign.collect()).await?);
+        let owners = |id: &ChunkId| layout.placement.owners(id.key());
+        needed.retain(|(id, _)| !owners(id).is_empty() && !owners(id).contains(&self.own()));
+        for some in needed.chunks(CONFIRMED_MAX) {
+            let mut ids: Vec<ChunkId> = some.iter().map(|(id, _)| *id).collect();
+            // No owner reads a chunk while another one lacks it.
+            for proof in [Proof::Listed, Proof::Read] {
+                let copies = self.count(by_owner(layout, &ids), proof).await;
+                ids.retain(|id| copies.get(id) == Some(&owners(id).len()));
+            }
+            gone.extend(some.iter().filter(|(id, _)| ids.contains(id)));
+            if layout.epoch.is_leaving(self.own()) {
+                // Owners fetch only what records refer to, and an upload may be open for hours.
+                for (id, _) in some.iter().filter(|(id, _)| !ids.contains(id)) {
+                    let owners = &BTreeSet::from_iter(owners(id)) & &self.holders().reachable();
+                    self.give(*id, &owners, owners.len()).await;
+                }
+            }
+        }
         if gone.is_empty() {
             return Ok(0);
         }
-        self.blocking(move |store| store.remove(&gone)).await
+        self.shelf().blocking(move |store| store.remove(&gone)).await
     }
 
     /// Has two others at least keep what this node has, as far as there are as many, before it goes. Returns how
     /// many chunks were lacking.
     pub(crate) async fn hand_over(&self) -> usize {
-        let held: Vec<(ChunkId, Held)> = {
-            let held = self.store().held();
-            held.within(KeyRange::ALL).map(|(hash, it)| (ChunkId::of_hash(*hash), it)).collect()
-        };
         let mut given = 0;
-        for some in held.chunks(CONFIRMED_MAX) {
-            let mut had: BTreeMap<ChunkId, usize> = BTreeMap::new();
-            let others = self.others();
-            for node in &others {
-                for id in self.confirmed(*node, some).await {
-                    *had.entry(id).or_default() += 1;
-                }
-            }
+        for some in self.list().chunks(CONFIRMED_MAX) {
+            let ids: Vec<ChunkId> = some.iter().map(|(id, _)| *id).collect();
+            let mut others = self.holders().reachable();
+            others.remove(&self.own());
+            let copies = self
+                .count(others.iter().map(|node| (*node, ids.clone())).collect(), Proof::Read)
+                .await;
             let wanted = others.len().min(HANDED_OVER);
-            for (id, _) in some.iter().filter(|(id, _)| had.get(id).copied().unwrap_or(0) < wanted)
-            {
-                if let Ok(content) = self.get_here(*id).await {
-                    given += usize::from(self.put_elsewhere(*id, content, wanted).await);
-                }
+            for id in ids.into_iter().filter(|id| copies.get(id).copied().unwrap_or(0) < wanted) {
+                given += usize::from(self.give(id, &others, wanted).await);
             }
         }
         given
     }
 
-    /// Returns those of some chunks that all their owners have read just now.
-    async fn had_by_owners(
-        &self,
-        layout: &Layout,
-        mut chunks: Vec<(ChunkId, Held)>,
-    ) -> Result<Vec<(ChunkId, Held)>> {
-        let owners = |id: &ChunkId| layout.placement.owners(id.key());
-        let mut nodes: Vec<Uuid> = chunks.iter().flat_map(|(id, _)| owners(id)).collect();
-        nodes.sort_unstable();
-        nodes.dedup();
-        for node in nodes {
-            let (asked, others): (Vec<_>, Vec<_>) =
-                chunks.into_iter().partition(|(id, _)| owners(id).contains(&node));
-            chunks = others;
-            for some in asked.chunks(CONFIRMED_MAX) {
-                let confirmed = self.confirmed(node, some).await;
-                chunks.extend(some.iter().filter(|(id, _)| confirmed.contains(id)));
+    /// Has so many of some nodes store a chunk, in the order of the ring. Tells whether they do.
+    async fn give(&self, id: ChunkId, nodes: &BTreeSet<Uuid>, mut copies: usize) -> bool {
+        let Ok(content) = self.shelf().get(id).await else { return false };
+        for node in self.layout().placement.sources(id.key(), usize::MAX) {
+            if copies > 0 && nodes.contains(&node) {
+                copies -=
+                    usize::from(self.holders().put_at(node, id, content.clone()).await.is_ok());
             }
         }
-        Ok(chunks)
+        copies == 0
     }
 
-    async fn confirmed(&self, node: Uuid, chunks: &[(ChunkId, Held)]) -> Vec<ChunkId> {
-        let hashes = chunks.iter().map(|(id, _)| Bytes::copy_from_slice(id.as_bytes())).collect();
-        let Ok(mut client) = self.client(node) else { return Vec::new() };
-        // Who does not answer has none.
-        let reply = client.confirm(proto::ConfirmRequest { hashes }).await;
-        let hashes = reply.map(|reply| reply.into_inner().hashes).unwrap_or_default();
-        hashes.iter().filter_map(|hash| ChunkId::from_slice(hash)).collect()
+    /// Asks nodes about chunks, and returns how many have each that any has.
+    async fn count(
+        &self,
+        mut asked: BTreeMap<Uuid, Vec<ChunkId>>,
+        proof: Proof,
+    ) -> BTreeMap<ChunkId, usize> {
+        let reachable = self.holders().reachable();
+        asked.retain(|node, _| reachable.contains(node));
+        let answers =
+            join_all(asked.into_iter().map(|(node, ids)| self.holders().which(node, ids, proof)))
+                .await;
+        let mut copies = BTreeMap::new();
+        for id in answers.into_iter().flat_map(BTreeSet::from_iter) {
+            *copies.entry(id).or_default() += 1;
+        }
+        copies
     }
+}
+
+fn by_owner(layout: &Layout, ids: &[ChunkId]) -> BTreeMap<Uuid, Vec<ChunkId>> {
+    let mut owned = BTreeMap::<_, Vec<_>>::new();
+    for id in ids {
+        for owner in layout.placement.owners(id.key()) {
+            owned.entry(owner).or_default().push(*id);
+        }
+    }
+    owned
 }

@@ -2,8 +2,9 @@
 
 pub(crate) mod attributes;
 mod changes;
+mod direct;
 mod listing;
-mod multipart;
+pub(crate) mod multipart;
 pub(crate) mod remote;
 pub(crate) mod routed;
 pub(crate) mod store;

@@ -1,8 +1,5 @@
 //! Files that are written to another process's node in parts.
 
-use std::fmt;
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::multipart::{MultipartStore, PartId};
@@ -11,17 +8,19 @@ use object_store::{
     MultipartId, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutPayload, PutResult,
     Result, UploadPart,
 };
+use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_proto::files as proto;
-use rainstorm_proto::files::files_client::FilesClient;
-use tokio::sync::{mpsc, oneshot};
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::Status;
+use rainstorm_proto::files::put_request::Part;
+use tokio_util::task::AbortOnDropHandle;
 
-use super::remote::{PutPart, RemoteStore, bad_answer, etag_of};
-use super::wire::pieces;
+use super::remote::{RemoteStore, bad_answer, etag_of};
+use crate::fs::chunks::holders::CONCURRENT_CHUNKS;
+use crate::fs::draft::DRAFT_LIFETIME;
+use crate::fs::records::record::{ChunkList, ChunkRef};
+use crate::fs::upload::{Cut, Cutter};
 
 /// Where the parts of uploads by id lie.
-const UPLOADS: &str = "_uploads";
+pub(crate) const UPLOADS: &str = "_uploads";
 
 /// Uploads by id, whose parts may come from any process and outlive a leader. Each part is a file until its upload is
 /// completed, which copies it, or aborted.
@@ -65,84 +64,100 @@ impl MultipartStore for RemoteStore {
     }
 }
 
-/// A write in progress: one call of Put, fed by the parts in the order in which they were made.
-/// Its queue is bounded by the parts that the caller lets wait.
+/// A write in progress. Its chunks go to their owners as they fill, and the master gets their names at the end.
+#[derive(Debug)]
 pub(super) struct RemoteUpload {
     store: RemoteStore,
-    node: Arc<str>,
     path: Path,
-    etag: String,
-    parts: Option<mpsc::UnboundedSender<(PutPart, oneshot::Sender<()>)>>,
-    answer: Option<tokio::task::JoinHandle<Result<proto::PutReply, Status>>>,
-}
-
-impl fmt::Debug for RemoteUpload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RemoteUpload").field("path", &self.path).finish_non_exhaustive()
-    }
+    header: proto::PutHeader,
+    cutter: Cutter<ChunkRef>,
+    /// Has the master keep the chunks, from the first one on.
+    renewing: Option<AbortOnDropHandle<()>>,
+    has_ended: bool,
 }
 
 impl RemoteUpload {
-    pub(super) fn start(store: RemoteStore, path: Path, header: proto::PutHeader) -> Self {
-        let etag = etag_of(&header);
-        let (parts, queue) = mpsc::unbounded_channel::<(PutPart, oneshot::Sender<()>)>();
-        let header = stream::iter([proto::PutRequest { part: Some(PutPart::Header(header)) }]);
-        let rest = UnboundedReceiverStream::new(queue).map(|(part, taken)| {
-            // The connection takes a part only when it has room for it.
-            let _ = taken.send(());
-            proto::PutRequest { part: Some(part) }
-        });
-        let (node, channel) = store.route.get();
-        let mut client = FilesClient::new(channel);
-        let answer = tokio::spawn(async move {
-            client.put(header.chain(rest)).await.map(tonic::Response::into_inner)
-        });
-        Self { store, node, path, etag, parts: Some(parts), answer: Some(answer) }
+    pub(super) fn new(store: RemoteStore, path: Path, header: proto::PutHeader) -> Self {
+        Self { store, path, header, cutter: Cutter::new(), renewing: None, has_ended: false }
     }
 
-    fn send(&mut self, part: PutPart) -> oneshot::Receiver<()> {
-        let (taken, wait) = oneshot::channel();
-        if let Some(parts) = &self.parts {
-            // Where the call has ended, the waiting fails and complete tells why.
-            let _ = parts.send((part, taken));
+    fn store_chunk(&mut self, (pieces, slot): Cut<ChunkRef>) -> UploadPart {
+        if self.renewing.is_none() {
+            let renew = renew(self.store.clone(), self.renewal());
+            self.renewing = Some(AbortOnDropHandle::new(tokio::spawn(renew)));
         }
-        wait
+        let threads = self.store.ring.holders.threads.clone();
+        let store = self.store.clone().store_chunk(self.header.request_id.clone(), pieces);
+        let stored = threads.steadily(Box::pin(store));
+        Box::pin(async move {
+            slot.set(stored.await?).expect("a chunk is stored once");
+            Ok(())
+        })
+    }
+
+    fn renewal(&self) -> proto::StageRequest {
+        proto::StageRequest { request_id: self.header.request_id.clone(), ..Default::default() }
+    }
+
+    /// Returns what the master gets behind the header: a small file's bytes, or the names of chunks.
+    async fn content(&mut self) -> Result<Vec<Part>> {
+        if let Some(all) = self.cutter.small() {
+            return Ok(vec![Part::Data(all), Part::Commit(proto::PutCommit::default())]);
+        }
+        if let Some(last) = self.cutter.cut() {
+            self.store_chunk(last).await?;
+        }
+        let chunks =
+            ChunkList { chunks: self.cutter.finish()?.into(), is_indexed: false }.to_proto();
+        Ok(vec![Part::Commit(proto::PutCommit { chunks })])
+    }
+}
+
+async fn renew(store: RemoteStore, request: proto::StageRequest) {
+    loop {
+        SystemClock.sleep(DRAFT_LIFETIME / 10).await;
+        // The commit finds out whether the chunks are still there.
+        let _ = store.stage(request.clone()).await;
     }
 }
 
 #[async_trait]
 impl MultipartUpload for RemoteUpload {
     fn put_part(&mut self, data: PutPayload) -> UploadPart {
-        let data = data.into_iter().flat_map(pieces).collect::<Vec<_>>();
-        let waits = data.into_iter().map(|piece| self.send(PutPart::Data(piece)));
-        let waits = waits.collect::<Vec<_>>();
-        Box::pin(async move {
-            for wait in waits {
-                // A call that ended early tells why at the end.
-                let _ = wait.await;
-            }
-            Ok(())
-        })
+        let full: Vec<_> = data.into_iter().flat_map(|piece| self.cutter.push(piece)).collect();
+        let pending: Vec<_> = full.into_iter().map(|cut| self.store_chunk(cut)).collect();
+        Box::pin(stream::iter(pending).buffer_unordered(CONCURRENT_CHUNKS).try_collect())
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
-        let commit = self.send(PutPart::Commit(proto::PutCommit {}));
-        drop((commit, self.parts.take()));
-        let answer = self.answer.take().ok_or_else(|| bad_answer("the upload has ended"))?;
-        match answer.await? {
+        if std::mem::replace(&mut self.has_ended, true) {
+            return Err(bad_answer("the upload has ended"));
+        }
+        let mut parts = match self.content().await {
+            Ok(parts) => parts,
+            Err(error) => return self.abort().await.and(Err(error)),
+        };
+        self.renewing = None;
+        self.header.issued_after = self.store.issued_after().await?;
+        parts.insert(0, Part::Header(self.header.clone()));
+        let parts: Vec<_> =
+            parts.into_iter().map(|part| proto::PutRequest { part: Some(part) }).collect();
+        let put = self.store.ask(|mut client| {
+            let parts = stream::iter(parts.clone());
+            async move { client.put(parts).await }
+        });
+        match put.await {
             Ok(reply) => Ok(PutResult { e_tag: Some(reply.etag), version: None }),
-            Err(status) => {
-                let failed = (status, Arc::clone(&self.node));
-                self.store.settle(&self.path, &self.etag, &failed).await
-            }
+            Err(failed) => self.store.settle(&self.path, &etag_of(&self.header), &failed).await,
         }
     }
 
     async fn abort(&mut self) -> Result<()> {
-        // Without its commit the call ends and leaves nothing.
-        self.parts = None;
-        if let Some(answer) = self.answer.take() {
-            let _ = answer.await;
+        self.has_ended = true;
+        if self.renewing.take().is_some() {
+            // Else its chunks expire.
+            let _ =
+                self.store.stage(proto::StageRequest { abandoned: true, ..self.renewal() }).await;
         }
         Ok(())
     }

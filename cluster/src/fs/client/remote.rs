@@ -1,13 +1,12 @@
 //! The files of another process's node as an `object_store`.
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{
     CopyMode, CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult,
@@ -20,20 +19,21 @@ use rainstorm_proto::files::files_client::FilesClient;
 use tonic::{Response, Status};
 
 use super::attributes;
+use super::direct::Ring;
 use super::multipart::RemoteUpload;
 use super::store::meta;
 use super::wire::{
     attributes_to_proto, error, get_to_proto, info_from_proto, is_transient, outcome_unknown,
-    pieces,
 };
 use crate::deadline::Connection;
 use crate::dial::{Caller, Route};
+use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::error::{FsError, FsErrorKind};
-use crate::fs::records::record::{ChunkRef, cut, etag_text};
-use crate::fs::{ChunkId, Chunks, FileInfo};
+use crate::fs::records::record::etag_text;
+use crate::fs::{Chunks, FileInfo};
 use crate::key::ClusterKey;
 
-pub(super) type PutPart = proto::put_request::Part;
+type GetPart = proto::get_reply::Part;
 
 /// Time between two tries to reach whoever leads.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -41,16 +41,13 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// For how long requests are issued after the same index of the log. They expire that much sooner.
 const INDEX_LIFETIME: Duration = Duration::from_secs(1);
-/// Chunks that are fetched at a time.
-const CHUNKS_AHEAD: usize = 2;
 
 /// The files of another process's node, with the semantics of [`super::SdfsStore`]. A write whose
 /// answer is lost is settled by reading back. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct RemoteStore {
     pub(super) route: Route,
-    /// The way to chunks, where this node has one.
-    chunks: Option<Chunks>,
+    pub(super) ring: Arc<Ring>,
     /// An index that the log has reached, and when that was asked.
     known_index: Arc<Mutex<(u64, Instant)>>,
 }
@@ -81,13 +78,14 @@ impl RemoteStore {
     /// Makes the interface to the node that a route leads to. Where it leads elsewhere later, so does this.
     #[must_use]
     pub fn new(route: Route) -> Self {
-        Self { route, chunks: None, known_index: Arc::new(Mutex::new((0, Instant::MIN))) }
+        let ring = Arc::new(Ring::of_client(route.caller().clone()));
+        Self { route, ring, known_index: Arc::new(Mutex::new((0, Instant::MIN))) }
     }
 
-    /// Has it read chunks where they are.
+    /// Has it use the disk, the cache and the connections of a node.
     #[must_use]
-    pub(crate) fn fetching(self, chunks: Chunks) -> Self {
-        Self { chunks: Some(chunks), ..self }
+    pub(crate) fn fetching(self, chunks: &Chunks) -> Self {
+        Self { ring: Arc::new(Ring::of_member(Arc::clone(chunks.holders()))), ..self }
     }
 
     /// Asks the node; where another one leads meanwhile, that. Whatever is asked may be asked twice. Returns
@@ -102,8 +100,9 @@ impl RemoteStore {
         let mut deadline = if self.route.changes() { Instant::MAX } else { Instant::MIN };
         loop {
             let (node, channel) = self.route.get();
+            let client = FilesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
             let answer = tokio::select! {
-                answer = call(FilesClient::new(channel)) => answer,
+                answer = call(client) => answer,
                 () = self.route.moved(&node) => Err(Status::unavailable("another master leads")),
             };
             match answer {
@@ -213,20 +212,22 @@ impl ObjectStore for RemoteStore {
         };
         let mut header = put_header(location, &options.attributes)?;
         header.condition = condition;
-        header.issued_after = self.issued_after().await?;
-        header.size = Some(payload.content_length() as u64);
-        let etag = etag_of(&header);
-        let data = payload.into_iter().flat_map(pieces).map(PutPart::Data);
-        let commit = PutPart::Commit(proto::PutCommit {});
-        let parts = std::iter::once(PutPart::Header(header)).chain(data).chain([commit]);
-        let parts = parts.map(|part| proto::PutRequest { part: Some(part) }).collect::<Vec<_>>();
-        let put = self.ask(|mut client| {
-            let parts = stream::iter(parts.clone());
-            async move { client.put(parts).await }
-        });
-        match put.await {
-            Ok(reply) => Ok(PutResult { e_tag: Some(reply.etag), version: None }),
-            Err(failed) => self.settle(location, &etag, &failed).await,
+        let put = async || {
+            let mut upload = RemoteUpload::new(self.clone(), location.clone(), header.clone());
+            if let Err(error) = upload.put_part(payload.clone()).await {
+                upload.abort().await?;
+                return Err(error);
+            }
+            upload.complete().await
+        };
+        match put().await {
+            // A new leader has had its chunks collected.
+            Err(Error::Generic { source, .. })
+                if source.downcast_ref().map(FsError::kind) == Some(FsErrorKind::Data) =>
+            {
+                put().await
+            }
+            done => done,
         }
     }
 
@@ -236,7 +237,7 @@ impl ObjectStore for RemoteStore {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         let header = put_header(location, &options.attributes)?;
-        Ok(Box::new(RemoteUpload::start(self.clone(), location.clone(), header)))
+        Ok(Box::new(RemoteUpload::new(self.clone(), location.clone(), header)))
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
@@ -252,8 +253,7 @@ impl ObjectStore for RemoteStore {
             let payload = GetResultPayload::Stream(stream::empty().boxed());
             return Ok(GetResult { payload, range: 0..info.size, meta, attributes });
         }
-        let fetches = self.chunks.is_some();
-        let request = proto::GetRequest { fetches, ..get_to_proto(location, &options) };
+        let request = get_to_proto(location, &options);
         let replies = self.ask(|mut client| {
             let request = request.clone();
             async move { client.get(request).await }
@@ -265,7 +265,7 @@ impl ObjectStore for RemoteStore {
             move |status: Status| error(&status, &node, &path, &path)
         };
         let first = replies.message().await.map_err(&failed)?.and_then(|reply| reply.part);
-        let Some(proto::get_reply::Part::Header(header)) = first else {
+        let Some(GetPart::Header(header)) = first else {
             return Err(bad_answer("a read has no header"));
         };
         let (Some(info), Some(range)) = (header.info, header.range) else {
@@ -273,13 +273,20 @@ impl ObjectStore for RemoteStore {
         };
         let info = info_from_proto(info);
         let range = range.start..range.end;
-        let (chunks, read) = (self.chunks.clone(), range.clone());
-        let data = replies.map(move |reply| match (reply.map_err(&failed)?.part, &chunks) {
-            (Some(proto::get_reply::Part::Data(bytes)), _) => Ok(stream::iter([Ok(bytes)]).boxed()),
-            (Some(proto::get_reply::Part::Chunks(lent)), Some(chunks)) => {
-                Ok(fetched(chunks, &lent, &read).map_err(Error::from).boxed())
+        let (store, read) = (self.clone(), range.clone());
+        let data = stream::try_unfold((replies, false), move |(mut replies, is_lent)| {
+            let (store, read, failed) = (store.clone(), read.clone(), failed.clone());
+            async move {
+                // The call keeps chunks that were lent, and ends once they are read.
+                let reply = if is_lent { None } else { replies.message().await.map_err(failed)? };
+                let (bytes, is_lent) = match reply.and_then(|reply| reply.part) {
+                    None => return Ok(None),
+                    Some(GetPart::Data(bytes)) => (stream::iter([Ok(bytes)]).boxed(), false),
+                    Some(GetPart::Chunks(lent)) => (store.read_lent(lent, &read)?.boxed(), true),
+                    Some(GetPart::Header(_)) => return Err(bad_answer("a read has two headers")),
+                };
+                Ok(Some((bytes.map_err(Error::from), (replies, is_lent))))
             }
-            _ => Err(bad_answer("a read has more than one header")),
         });
         Ok(GetResult {
             payload: GetResultPayload::Stream(data.try_flatten().boxed()),
@@ -340,25 +347,6 @@ impl ObjectStore for RemoteStore {
         let create = matches!(options.target_mode, RenameTargetMode::Create);
         self.copy_or_move(copy_request(from, to, create), true).await
     }
-}
-
-/// Reads a range of a file from the nodes that have its chunks.
-fn fetched(
-    chunks: &Chunks,
-    lent: &proto::Lent,
-    range: &Range<u64>,
-) -> impl Stream<Item = Result<Bytes, FsError>> + Send + use<> {
-    let range = range.start.saturating_sub(lent.start)..range.end.saturating_sub(lent.start);
-    let refs = lent.held.iter().flat_map(|held| &held.chunks).filter_map(|chunk| {
-        Some(ChunkRef { id: ChunkId::from_slice(&chunk.hash)?, length: chunk.length })
-    });
-    let chunks = chunks.clone();
-    stream::iter(cut(&refs.collect::<Vec<_>>(), &range))
-        .map(move |(id, part)| {
-            let chunks = chunks.clone();
-            async move { Ok(chunks.get(id).await?.slice(part)) }
-        })
-        .buffered(CHUNKS_AHEAD)
 }
 
 fn copy_request(from: &Path, to: &Path, create: bool) -> proto::CopyRequest {

@@ -241,7 +241,7 @@ impl MultipartUpload for SdfsUpload {
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
-        let mut upload = self.upload.take().ok_or_else(Self::ended)?;
+        let upload = self.upload.take().ok_or_else(Self::ended)?;
         let etag = upload.complete().await?;
         Ok(PutResult { e_tag: Some(etag_text(etag)), version: None })
     }

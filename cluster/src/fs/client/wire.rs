@@ -69,7 +69,7 @@ pub(crate) fn get_to_proto(path: &Path, options: &GetOptions) -> proto::GetReque
         if_modified_since_ms: options.if_modified_since.map(|time| time.timestamp_millis()),
         if_unmodified_since_ms: options.if_unmodified_since.map(|time| time.timestamp_millis()),
         range,
-        fetches: false,
+        fetches: true,
     }
 }
 
@@ -128,6 +128,19 @@ pub(crate) fn status(error: &Error) -> Status {
 /// Tells a status as the error that it was, for a call about `path` at a node. Copies name the
 /// target as `existing`.
 pub(crate) fn error(status: &Status, node: &str, path: &Path, existing: &Path) -> Error {
+    let source = Box::new(failure(status, node));
+    match status.code() {
+        Code::NotFound => Error::NotFound { path: path.to_string(), source },
+        Code::AlreadyExists => Error::AlreadyExists { path: existing.to_string(), source },
+        Code::FailedPrecondition => Error::Precondition { path: path.to_string(), source },
+        Code::Aborted => Error::NotModified { path: path.to_string(), source },
+        Code::Unimplemented => Error::NotSupported { source },
+        _ => Error::Generic { store: "SDFS", source },
+    }
+}
+
+/// Tells what a call to a node has failed with.
+pub(super) fn failure(status: &Status, node: &str) -> FsError {
     let first = std::error::Error::source(status);
     let connection = std::iter::successors(first, |cause| cause.source()).last();
     let reason = if let Some(cause) = connection {
@@ -137,24 +150,13 @@ pub(crate) fn error(status: &Status, node: &str, path: &Path, existing: &Path) -
     } else {
         status.message().to_owned()
     };
-    let remote = |kind| FsError::Remote { kind, reason: reason.clone() };
-    let source = Box::new(remote(FsErrorKind::Invalid));
-    match status.code() {
-        Code::NotFound => Error::NotFound { path: path.to_string(), source },
-        Code::AlreadyExists => Error::AlreadyExists { path: existing.to_string(), source },
-        Code::FailedPrecondition => Error::Precondition { path: path.to_string(), source },
-        Code::Aborted => Error::NotModified { path: path.to_string(), source },
-        Code::Unimplemented => Error::NotSupported { source },
-        code => {
-            let kind = match code {
-                Code::InvalidArgument | Code::OutOfRange => FsErrorKind::Invalid,
-                Code::DataLoss => FsErrorKind::Data,
-                Code::ResourceExhausted | Code::Unavailable => FsErrorKind::Unavailable,
-                _ => FsErrorKind::Retry,
-            };
-            Error::Generic { store: "SDFS", source: Box::new(remote(kind)) }
-        }
-    }
+    let kind = match status.code() {
+        Code::DataLoss => FsErrorKind::Data,
+        Code::ResourceExhausted | Code::Unavailable => FsErrorKind::Unavailable,
+        _ if outcome_unknown(status) => FsErrorKind::Retry,
+        _ => FsErrorKind::Invalid,
+    };
+    FsError::Remote { kind, reason }
 }
 
 /// Tells whether a request may have been applied although it failed.

@@ -21,13 +21,17 @@ impl Sdfs {
         watch: &mut Watch,
         present: &BTreeMap<Uuid, Disk>,
         left: &BTreeSet<Uuid>,
+        maintained: &BTreeSet<Uuid>,
     ) {
         let mut epoch = (*self.epoch_now()).clone();
         if epoch.number == 0 {
             epoch = Epoch::none(REPLICAS);
         }
         let now = self.clock().instant();
-        let Some(next) = watch.next(now, &epoch, present, left, |_| false) else { return };
+        let Some(next) = watch.next(now, &epoch, present, left, |node| maintained.contains(&node))
+        else {
+            return;
+        };
         if let Err(error) = self.begin_epoch(next).await {
             tracing::debug!(error = %error, "the epoch stays for now");
         }
@@ -50,9 +54,10 @@ impl Sdfs {
     /// Has a node own nothing any more, so that it gives its chunks to others.
     ///
     /// # Errors
-    /// `Invalid` where it has none, or no other node could take them; `NotLeading`.
+    /// `Invalid` where it has none, or no other node could take them, or its vote; `NotLeading`.
     pub(crate) async fn decommission(&self, node: Uuid) -> Result<()> {
         self.catch_up().await?;
+        self.check_dispensable(node)?;
         let epoch = self.epoch_now();
         let next = epoch.decommission(node);
         let next = next.map_err(|refusal| FsError::Invalid(refusal.to_string()))?;

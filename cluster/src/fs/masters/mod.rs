@@ -3,6 +3,7 @@
 
 mod catalogue;
 mod epochs;
+mod majority;
 mod network;
 mod service;
 

@@ -120,6 +120,7 @@ impl Masters for MastersServer {
             term: progress.term,
             leader: lead.leader.map(wire::bytes).unwrap_or_default(),
             last: progress.last,
+            trouble: self.0.lack_of_majority().unwrap_or_default(),
             masters: voters.chain(learners).collect(),
         }))
     }
@@ -129,7 +130,11 @@ impl Masters for MastersServer {
         request: Request<proto::AddRequest>,
     ) -> Result<Response<proto::AddReply>, Status> {
         let node = node(&request.into_inner().node)?;
-        self.0.replica().add(node, self.0.chunks().reachable()).await.map_err(fs_status)?;
+        self.0
+            .replica()
+            .add(node, self.0.chunks().holders().reachable())
+            .await
+            .map_err(fs_status)?;
         Ok(Response::new(proto::AddReply {}))
     }
 
@@ -138,6 +143,7 @@ impl Masters for MastersServer {
         request: Request<proto::RemoveRequest>,
     ) -> Result<Response<proto::RemoveReply>, Status> {
         let node = node(&request.into_inner().node)?;
+        self.0.check_dispensable(node).map_err(fs_status)?;
         self.0.replica().remove(node).await.map_err(fs_status)?;
         Ok(Response::new(proto::RemoveReply {}))
     }

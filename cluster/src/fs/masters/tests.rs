@@ -96,6 +96,7 @@ impl Cluster {
             slots: 0,
             roles: vec![Role::Master],
             zone: "".into(),
+            weight: 1,
             version: "".into(),
             leading_term: 0,
         };
@@ -153,7 +154,7 @@ impl Cluster {
             for Running { fs, .. } in self.all() {
                 fs.replica().tend(present.clone()).await;
                 if fs.lead().borrow().own_term.is_some() {
-                    fs.tend_epoch(&mut watch, &disks, &BTreeSet::new()).await;
+                    fs.tend_epoch(&mut watch, &disks, &BTreeSet::new(), &BTreeSet::new()).await;
                 }
             }
             let lead = |it: &Running| it.fs.replica().lead().borrow().clone();

@@ -77,7 +77,7 @@ impl ChunkList {
         self.chunks.iter().map(|chunk| chunk.id).collect()
     }
 
-    pub(super) fn to_proto(&self) -> Vec<proto::Chunk> {
+    pub(crate) fn to_proto(&self) -> Vec<proto::Chunk> {
         let chunk = |chunk: &ChunkRef| proto::Chunk {
             hash: Bytes::copy_from_slice(chunk.id.as_bytes()),
             length: chunk.length,
@@ -85,7 +85,7 @@ impl ChunkList {
         self.chunks.iter().map(chunk).collect()
     }
 
-    pub(super) fn from_proto(chunks: &[proto::Chunk], is_indexed: bool) -> Result<Self> {
+    pub(crate) fn from_proto(chunks: &[proto::Chunk], is_indexed: bool) -> Result<Self> {
         let chunks = chunks.iter().map(chunk_from_proto).collect::<Option<_>>();
         let impossible = || FsError::corrupt("record", "it names an impossible chunk");
         Ok(Self { chunks: chunks.ok_or_else(impossible)?, is_indexed })

@@ -72,6 +72,14 @@ impl Table {
         }
     }
 
+    /// Tells whether a request has come before, so that nothing of it would be done.
+    ///
+    /// # Errors
+    /// `Expired`.
+    pub(crate) fn has_answered(&self, id: RequestId) -> Result<bool> {
+        Ok(self.state().recent.outcome(id)?.is_some())
+    }
+
     /// Does what the command at an index says, and tells for each of its requests what came of it.
     pub(crate) fn apply(&self, index: Index, command: Command) -> Vec<Result<()>> {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);

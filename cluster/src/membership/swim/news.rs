@@ -108,7 +108,12 @@ impl News {
 /// Returns how many bytes an update takes at most.
 fn bytes(update: &Update) -> usize {
     let texts = update.member.as_ref().map_or(0, |member| {
-        member.id.as_str().len() + member.address.len() + member.zone.len() + member.version.len()
+        let weight = if member.weight == 1 { 0 } else { 3 };
+        weight
+            + member.id.as_str().len()
+            + member.address.len()
+            + member.zone.len()
+            + member.version.len()
     });
     UPDATE_BYTES + texts
 }

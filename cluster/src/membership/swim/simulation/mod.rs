@@ -120,6 +120,7 @@ impl World {
             slots: 1,
             roles: vec![Role::Worker],
             zone: "".into(),
+            weight: 1,
             version: Arc::clone(&self.version),
             leading_term: 0,
         };

@@ -1,0 +1,178 @@
+//! Chunks that no record refers to yet.
+//!
+//! The leader pins a chunk before anybody puts it, so that no node removes it. Pins are in its memory alone, and
+//! nobody repairs what is only pinned. So where the lead or the epoch has changed before the record is written, all
+//! chunks are made sure of again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use rainstorm_engine::time::Instant;
+use uuid::Uuid;
+
+use super::chunks::chunk::ChunkId;
+use super::chunks::holder::Holder as _;
+use super::chunks::holders::CONCURRENT_CHUNKS;
+use super::chunks::index::{self, DIRECT_CHUNKS};
+use super::chunks::references::Pins;
+use super::error::{FsError, Result};
+use super::records::command::Request;
+use super::records::record::{ChunkList, ChunkRef, Record, length_of};
+use super::sdfs::Sdfs;
+use super::upload::PutTarget;
+use crate::raft::Term;
+
+/// How long the chunks of a client stay that is not heard of. So long a put that broke off can be resumed.
+pub(crate) const DRAFT_LIFETIME: Duration = Duration::from_mins(10);
+
+/// The drafts of clients by the ids of their requests, and when each was heard of last.
+pub(super) type Drafts = BTreeMap<Uuid, (Instant, Draft)>;
+
+/// The chunks of a request that is still to be submitted.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    /// This node's term as the leader, and the epoch, before the first was stored; `None` where that is not known.
+    since: Option<(Term, u64)>,
+    pins: BTreeMap<ChunkId, Pins>,
+}
+
+/// A chunk that is on disks and pinned.
+#[derive(Debug)]
+pub(crate) struct StoredChunk {
+    pub(crate) chunk: ChunkRef,
+    pins: Pins,
+}
+
+impl Draft {
+    pub(super) fn keep(&mut self, StoredChunk { chunk, pins }: StoredChunk) -> ChunkRef {
+        self.pins.insert(chunk.id, pins);
+        chunk
+    }
+}
+
+impl Sdfs {
+    pub(super) fn draft(&self) -> Draft {
+        Draft { since: self.reign().ok(), pins: BTreeMap::new() }
+    }
+
+    /// Returns the term in which this node leads, and the number of the epoch.
+    fn reign(&self) -> Result<(Term, u64)> {
+        Ok((self.own_term()?, self.epoch_now().number))
+    }
+
+    /// Renews a client's draft, and pins a chunk for it. Tells whether that is likely to be on the ring already.
+    ///
+    /// # Errors
+    /// `NotLeading`.
+    pub(super) fn stage(&self, request: Uuid, chunk: Option<ChunkId>) -> Result<bool> {
+        self.own_term()?;
+        let (now, mut drafts) = (self.clock().instant(), self.drafts());
+        let (heard, draft) = drafts.entry(request).or_insert_with(|| (now, self.draft()));
+        *heard = now;
+        let Some(id) = chunk else { return Ok(false) };
+        let is_known = self.references().is_needed(&id);
+        draft.pins.insert(id, self.references().pin(vec![id]));
+        Ok(is_known)
+    }
+
+    /// Writes a file of chunks that a client has stored. Returns its etag.
+    ///
+    /// # Errors
+    /// As [`submit_draft`](Self::submit_draft).
+    pub(super) async fn put_staged(
+        &self,
+        target: PutTarget,
+        chunks: Vec<ChunkRef>,
+    ) -> Result<Uuid> {
+        let found = self.drafts().remove(&target.request_id.uuid);
+        let mut draft = found.map(|(_, draft)| draft).unwrap_or_default();
+        self.own_term()?;
+        for ChunkRef { id, .. } in &chunks {
+            if draft.pins.insert(*id, self.references().pin(vec![*id])).is_none() {
+                draft.since = None;
+            }
+        }
+        self.put_chunks(draft, target, chunks).await
+    }
+
+    /// Writes a file of the chunks of a draft. Returns its etag.
+    pub(super) async fn put_chunks(
+        &self,
+        mut draft: Draft,
+        target: PutTarget,
+        chunks: Vec<ChunkRef>,
+    ) -> Result<Uuid> {
+        let (etag, size) = (target.request_id.uuid, length_of(&chunks));
+        let chunks = self.list_chunks(&mut draft, chunks).await?;
+        self.submit_draft(draft, target.request(Record { size, chunks, ..Record::default() }))
+            .await?;
+        Ok(etag)
+    }
+
+    /// Returns what a record says of these chunks, and stores index chunks where they are many.
+    pub(super) async fn list_chunks(
+        &self,
+        draft: &mut Draft,
+        mut chunks: Vec<ChunkRef>,
+    ) -> Result<ChunkList> {
+        let is_indexed = chunks.len() > DIRECT_CHUNKS;
+        if is_indexed {
+            for index in index::encode(&std::mem::take(&mut chunks)) {
+                chunks.push(draft.keep(self.store_chunk(vec![index]).await?));
+            }
+        }
+        Ok(ChunkList { chunks: chunks.into(), is_indexed })
+    }
+
+    /// Has the request done that refers to the chunks of a draft.
+    ///
+    /// # Errors
+    /// `Corrupt` where one of them is gone: nothing was changed, and the caller writes them again. Else those of the
+    /// request.
+    pub(super) async fn submit_draft(&self, mut draft: Draft, request: Request) -> Result<()> {
+        loop {
+            let now = Some(self.reign()?);
+            if draft.since == now {
+                break;
+            }
+            self.catch_up().await?;
+            if self.table().has_answered(request.id)? {
+                break;
+            }
+            let ids = stream::iter(draft.pins.keys().copied().collect::<Vec<_>>());
+            ids.map(Ok)
+                .try_for_each_concurrent(CONCURRENT_CHUNKS, |id| self.make_sure_of(id))
+                .await?;
+            draft.since = now;
+        }
+        self.submit(request, draft.pins.into_values().collect()).await
+    }
+
+    async fn make_sure_of(&self, id: ChunkId) -> Result<()> {
+        if self.chunks().holders().is_safe(id).await {
+            return Ok(());
+        }
+        let gone = |error| FsError::corrupt("a write that was under way", format!("{error}"));
+        self.put_chunk(id, self.chunks().get(id).await.map_err(gone)?).await
+    }
+
+    /// Stores a chunk, and keeps it until somebody refers to it.
+    pub(crate) async fn store_chunk(&self, pieces: Vec<Bytes>) -> Result<StoredChunk> {
+        let (chunk, content) = self.chunks().holders().name(pieces).await?;
+        let pins = self.references().pin(vec![chunk.id]);
+        self.put_chunk(chunk.id, content).await?;
+        Ok(StoredChunk { chunk, pins })
+    }
+
+    /// Stores a chunk that is pinned. Where a majority of its owners is not to be had, a master that decides alone
+    /// keeps it beside its log: the record will be no safer than that.
+    pub(super) async fn put_chunk(&self, id: ChunkId, content: Bytes) -> Result<()> {
+        let put = self.chunks().holders().put(id, &content).await;
+        if put.is_err() && self.lead().borrow().voters.iter().eq([&self.node()]) {
+            return self.chunks().shelf().put(id, content).await;
+        }
+        put
+    }
+}
