@@ -108,7 +108,7 @@ pub(crate) enum Command {
     Masters(Masters),
     /// List the nodes that have files on their disks
     Ring(Ring),
-    /// Move the files on a node's disk to others, so that it can go for good
+    /// Move a node's files, tasks and vote to others, and end it
     Decommission(Decommission),
     /// Move what runs on a node to others, and place nothing new there until it starts anew
     Drain(Drain),

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rainstorm_proto::client::Progress;
 
@@ -54,6 +54,10 @@ impl ProgressLine {
         job.line = line(progress, rate);
         let lines = self.jobs.iter().map(|job| job.line.as_str()).filter(|line| !line.is_empty());
         let line = lines.collect::<Vec<_>>().join(" | ");
+        self.draw(&line);
+    }
+
+    fn draw(&mut self, line: &str) {
         let width = terminal_size::terminal_size().map_or(80, |(width, _)| usize::from(width.0));
         let line = line.chars().take(width.saturating_sub(1)).collect::<String>();
         // Where standard error is closed, there is nobody to show it to.
@@ -66,6 +70,50 @@ impl ProgressLine {
         if std::mem::take(&mut self.shown) {
             let _ = write!(io::stderr().lock(), "\r\x1b[K");
         }
+    }
+}
+
+/// Shows how many bytes have been dealt with, where standard error is a terminal and that takes more than a second.
+pub(crate) struct Meter {
+    what: String,
+    total: Option<u64>,
+    done: u64,
+    started: Instant,
+    /// After how long the next line is.
+    due: Duration,
+    line: ProgressLine,
+}
+
+impl Meter {
+    pub(crate) fn new(what: String, total: Option<u64>) -> Self {
+        let (started, due) = (Instant::now(), Duration::from_secs(1));
+        Self { what, total, done: 0, started, due, line: ProgressLine::new() }
+    }
+
+    pub(crate) fn add(&mut self, bytes: u64) {
+        self.done += bytes;
+        if self.line.enabled
+            && let Some(text) = self.text(self.started.elapsed())
+        {
+            self.line.draw(&text);
+        }
+    }
+
+    /// Returns a line if one is due.
+    fn text(&mut self, elapsed: Duration) -> Option<String> {
+        if elapsed < self.due {
+            return None;
+        }
+        self.due = elapsed + Duration::from_millis(200);
+        let total = self.total.map(|total| format!(" of {}B", short(total))).unwrap_or_default();
+        let rate = short((self.done as f64 / elapsed.as_secs_f64()) as u64);
+        Some(format!("{}B{total}, {rate}B/s: {}", short(self.done), self.what))
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        self.line.clear();
     }
 }
 
@@ -164,5 +212,13 @@ mod tests {
             line(&progress, Some(1_250_000)),
             "flights: 2.5M rows in, 120 out, 1.2M rows/s, watermark 2001-01-01 00:00:00, 3 late"
         );
+    }
+
+    #[test]
+    fn bytes_are_shown_after_a_second_and_not_too_often() {
+        let mut meter = Meter::new("/file".to_owned(), Some(2_000_000_000));
+        meter.done = 300_000_000;
+        let lines = [900, 1500, 1600].map(|ms| meter.text(Duration::from_millis(ms)));
+        assert_eq!(lines, [None, Some("300.0MB of 2.0GB, 200.0MB/s: /file".to_owned()), None]);
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ObjectStore;
-use rainstorm_proto::masters::RemoveRequest;
 use rainstorm_proto::masters::masters_client::MastersClient;
+use rainstorm_proto::masters::{DescribeRequest, RemoveRequest};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
@@ -97,6 +97,24 @@ pub(super) async fn retire(former: Vec<Uuid>, files: Sdfs, context: Context) {
             let _ = leader.remove(RemoveRequest { node: wire::bytes(node) }).await;
             context.clock.sleep(RETIRE_INTERVAL).await;
         }
+    }
+}
+
+/// Has this master taken out of the log, by another one: it hears nothing of that itself.
+pub(super) async fn resign(files: &Sdfs, context: &Context) {
+    let node = wire::bytes(files.node());
+    loop {
+        let mut leader = MastersClient::new(context.leader.get().1);
+        if files.lead().borrow().own_term.is_some() {
+            files.replica().hand_over().await;
+        } else if let Ok(reply) = leader.describe(DescribeRequest {}).await {
+            if reply.get_ref().masters.iter().all(|master| master.node != node) {
+                return;
+            }
+            // The next look tells whether it was done.
+            let _ = leader.remove(RemoveRequest { node: node.clone() }).await;
+        }
+        context.clock.sleep(RETIRE_INTERVAL).await;
     }
 }
 

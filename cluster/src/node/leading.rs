@@ -152,7 +152,8 @@ async fn tend(files: Sdfs, context: Context, current: master::Current) {
         let alive = members.filter(|(_, health)| *health == Health::Alive);
         let alive: Vec<Member> = alive.map(|(member, _)| member).collect();
         let masters = alive.iter().filter(|member| member.roles.contains(&Role::Master));
-        let present: BTreeSet<_> = masters.map(|member| member.uuid).collect();
+        let mut present: BTreeSet<_> = masters.map(|member| member.uuid).collect();
+        present.retain(|node| !files.chunks().layout().epoch.is_leaving(*node));
         let lead = files.lead().borrow().clone();
         without_leader = if lead.leader.is_none() { without_leader + 1 } else { 0 };
         if without_leader == LOOKS_WITHOUT_LEADER {

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 pub(crate) use self::context::Context;
 pub(crate) use self::files::found_cluster;
-use self::files::{open_files, read_log, retire, store};
+use self::files::{open_files, read_log, resign, retire, store};
 use self::leading::Leading;
 pub use self::logging::LogConfig;
 use self::logging::Logging;
@@ -284,6 +284,16 @@ impl Node {
     pub async fn refused(&self) -> StartError {
         let reason = self.gossip.refused().await;
         StartError::Refused { peer: self.context.address.clone(), reason }
+    }
+
+    /// Returns once the node has been decommissioned: it has no chunks, no tasks and no vote, and is to be stopped.
+    pub async fn decommissioned(&self) {
+        self.chunks.dismissed().await;
+        self.drain().await;
+        if let Some(files) = &self.files {
+            resign(files, &self.context).await;
+        }
+        tracing::warn!("this node has been decommissioned, and ends");
     }
 
     /// Has the tasks that it runs for others move to other workers, each job at a checkpoint taken for it.

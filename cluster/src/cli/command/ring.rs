@@ -10,7 +10,7 @@ use bytes::Bytes;
 use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_proto::chunks::chunks_client::ChunksClient;
 use rainstorm_proto::chunks::{
-    ConfirmRequest, DescribeReply, DescribeRequest, FindRequest, HeldChunk,
+    ConfirmRequest, DescribeReply, DescribeRequest, DismissRequest, FindRequest, HeldChunk,
 };
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{DecommissionRequest, EpochRequest, LocateRequest};
@@ -22,6 +22,7 @@ use crate::cli::args::{Decommission, FsTarget, Ring, Target};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages};
+use crate::cli::progress::Meter;
 use crate::cli::reach::reach_leader;
 use crate::deadline::Connection;
 use crate::dial::{self, Caller};
@@ -95,7 +96,7 @@ impl Known {
 
     /// Returns on how many nodes a chunk is to be.
     pub(super) fn copies(&self) -> usize {
-        let active = self.epoch.nodes.values().filter(|node| node.state == State::Active);
+        let active = self.epoch.nodes.values().filter(|node| node.owns());
         self.epoch.replicas.min(active.count())
     }
 
@@ -224,30 +225,44 @@ pub(super) async fn whole(known: &Known, chunks: &[HeldChunk]) -> BTreeMap<Uuid,
     whole
 }
 
-/// Moves the chunks of a node to others, and waits until it has none.
+/// Moves the chunks of a node to others, and waits until it has ended.
 pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
     let work = async {
         let mut known = Known::of(&node.target, context).await?;
         let uuid = known.node(&node.node)?;
-        let answers = known.stock(uuid).await.is_some();
         let request = DecommissionRequest { node: Bytes::copy_from_slice(uuid.as_bytes()) };
         let asked = known.masters.decommission(request).await;
         asked.map_err(|status| CliError::status(&status))?;
-        let mut silent = 0;
-        while answers && silent < SILENT_MAX {
-            silent = match known.stock(uuid).await {
-                Some(stock) if stock.chunks == 0 => return Ok(()),
-                Some(_) => 0,
-                None => silent + 1,
-            };
+        let text =
+            "others take its place, but keep its disk until `rainstorm fs fsck` finds all files";
+        let silent = || CliError::new(format!("{} does not answer: {text}", node.node));
+        dismiss(&known, uuid).await.ok_or_else(silent)?;
+        while known.stock(uuid).await.is_some() {
             SystemClock.sleep(LOOK_INTERVAL).await;
         }
-        Err(CliError::new(format!(
-            "{} does not answer: others take its place, but keep its disk until `rainstorm fs fsck` finds all \
-             files",
-            node.node
-        )))
+        Ok(())
     };
     operation.or_interrupted(work).await
+}
+
+/// Waits until a node has no chunks, and lets it end. `None` where it falls silent before.
+async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
+    let (mut left, mut silent) = (known.stock(node).await?.bytes, 0);
+    let mut meter = Meter::new(format!("from {}", known.name(node)), Some(left));
+    while silent < SILENT_MAX {
+        silent += 1;
+        if let Some(stock) = known.stock(node).await {
+            meter.add(left.saturating_sub(stock.bytes));
+            (left, silent) = (stock.bytes, 0);
+            match known.client(node)?.dismiss(DismissRequest {}).await {
+                Ok(reply) if reply.get_ref().ends => return Some(()),
+                // It may end faster than it answers.
+                Err(_) if stock.chunks == 0 => return Some(()),
+                _ => {}
+            }
+        }
+        SystemClock.sleep(LOOK_INTERVAL).await;
+    }
+    None
 }

@@ -56,6 +56,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
             }
             None
         }
+        () = node.decommissioned() => None,
         refused = node.refused() => Some(refused),
     };
     node.stop().await;
@@ -90,6 +91,7 @@ pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
             }
             None
         }
+        () = node.decommissioned() => None,
         refused = node.refused() => Some(refused),
     };
     node.stop().await;
