@@ -54,6 +54,9 @@ async fn directories_are_told_from_files() {
     }
     for (arguments, told) in [
         (&["cat", "/d"][..], "/d is a directory"),
+        (&["mv", "/d/x", "/d/y/x"], "/d/y is a file and no directory"),
+        (&["put", "x", "/d/y/"], "/d/y is a file and no directory"),
+        (&["append", "x", "/d/y/z/x"], "/d/y is a file and no directory"),
         (&["stat", "/d"], "/d is a directory"),
         (&["get", "/d"], "/d is a directory: copy it and all that is in it with -r"),
         (&["ls", "/nosuch"], "there is no file or directory /nosuch"),
@@ -84,6 +87,8 @@ async fn directories_are_told_from_files() {
     assert_eq!(run(here, &["fs", "get", "-r", "/d", "/jobs", "."]).await.code, Some(0));
     assert_eq!(std::fs::read_to_string(here.join("jobs/a/steps/1/head")).unwrap(), "rain\n");
     assert_eq!(run(here, &["fs", "put", "-r", "d", "x", "/copies"]).await.code, Some(0));
+    let tree = run(here, &["fs", "tree", "/copies"]).await.stdout;
+    assert_eq!(tree, "/copies\n├── d/\n│   ├── x\n│   └── y\n└── x\n");
     let listed = run(here, &["fs", "ls", "-r", "/copies"]).await.stdout;
     let names: Vec<_> = listed.lines().map(|line| line.rsplit(' ').next().unwrap()).collect();
     assert_eq!(names, ["/copies/d/x", "/copies/d/y", "/copies/x"]);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::Target;
+use crate::cli::output::Format;
 
 const FS_EXAMPLES: &str = "\
 Examples:
@@ -54,8 +55,17 @@ pub(crate) enum FsCommand {
         /// Descend into directories
         #[arg(short, long)]
         recursive: bool,
+        /// Show sizes and times, as it does anyway
+        #[arg(short, long)]
+        long: bool,
     },
-    /// Copy local files into the cluster
+    /// Show all that is below a directory as a tree
+    Tree {
+        /// The directory
+        #[arg(value_name = "PATH", default_value = "/")]
+        path: String,
+    },
+    /// Copy local files into the cluster; repeated within 10 min, one that broke off sends only the rest
     Put {
         /// Local files; - is standard input
         #[arg(value_name = "LOCAL", required = true)]
@@ -87,7 +97,7 @@ pub(crate) enum FsCommand {
         #[arg(short, long)]
         follow: bool,
     },
-    /// Copy files out of the cluster
+    /// Copy files out of the cluster; repeated, one that broke off fetches only the rest
     Get {
         /// Files in the cluster or patterns such as '/out/*.csv', and last, where there are
         /// several, the local file or directory; without one they are copied here; - is standard
@@ -128,6 +138,18 @@ pub(crate) enum FsCommand {
         /// The directory
         #[arg(value_name = "PATH", default_value = "/")]
         path: String,
+    },
+    /// Show how full the disk of each node is
+    Df {
+        /// How the list is shown
+        #[arg(long, value_enum, default_value = "table")]
+        format: Format,
+    },
+    /// Show how often each node has found chunks in its memory
+    Cache {
+        /// How the list is shown
+        #[arg(long, value_enum, default_value = "table")]
+        format: Format,
     },
     /// Remove files
     Rm {

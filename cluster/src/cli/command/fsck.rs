@@ -11,6 +11,7 @@ use crate::cli::Context;
 use crate::cli::args::FsTarget;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
+use crate::cli::progress::Meter;
 use crate::fs::RemoteStore;
 
 /// Chunks that are read at a time, on all nodes.
@@ -45,11 +46,15 @@ pub(super) async fn check(
     let chunks: BTreeMap<Bytes, HeldChunk> =
         found.files.values().flatten().map(|chunk| (chunk.hash.clone(), chunk.clone())).collect();
     let chunks: Vec<HeldChunk> = chunks.into_values().collect();
+    let bytes = |chunks: &[HeldChunk]| chunks.iter().map(|it| u64::from(it.length)).sum::<u64>();
+    let mut meter = Meter::new(format!("/{path}"), Some(bytes(&chunks)));
     for some in chunks.chunks(CHUNKS_TOGETHER) {
         let whole = whole(&known, some).await;
+        meter.add(bytes(some));
         let copies = |hash: &Bytes| whole.values().filter(|hashes| hashes.contains(hash)).count();
         found.copies.extend(some.iter().map(|chunk| (chunk.hash.clone(), copies(&chunk.hash))));
     }
+    drop(meter);
     let wanted = known.copies();
     let few = found.copies.values().filter(|copies| **copies > 0 && **copies < wanted).count();
     let text = format!(

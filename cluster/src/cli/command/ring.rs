@@ -146,19 +146,65 @@ fn table(known: &Known, stocks: &[Option<DescribeReply>]) -> Result<RecordBatch,
     let zones = nodes().map(|(_, node)| &*node.disk.zone);
     let share = |node| shares.get(node).copied().unwrap_or(0.0);
     let shares = nodes().map(|(node, _)| (share(node) * 1000.0).round() / 10.0);
-    let number = |get: fn(&DescribeReply) -> u64| -> ArrayRef {
-        Arc::new(stocks.iter().map(|stock| stock.as_ref().map(get)).collect::<UInt64Array>())
-    };
     RecordBatch::try_from_iter([
         ("name", Arc::new(StringArray::from_iter_values(names)) as ArrayRef),
         ("state", Arc::new(StringArray::from_iter_values(states))),
         ("zone", Arc::new(StringArray::from_iter_values(zones))),
         ("percent_owned", Arc::new(Float64Array::from_iter_values(shares))),
-        ("chunks", number(|stock| stock.chunks)),
-        ("bytes", number(|stock| stock.bytes)),
-        ("bytes_free", number(|stock| stock.available_bytes)),
+        ("chunks", numbers(stocks, |stock| stock.chunks)),
+        ("bytes", numbers(stocks, |stock| stock.bytes)),
+        ("bytes_free", numbers(stocks, |stock| stock.available_bytes)),
         ("uuid", Arc::new(StringArray::from_iter_values(uuids))),
     ])
+}
+
+/// A column of what nodes tell of themselves.
+type Figure = (&'static str, fn(&DescribeReply) -> u64);
+
+/// What `fs df` shows.
+pub(super) const DISKS: &[Figure] = &[
+    ("bytes", |it| it.bytes),
+    ("bytes_free", |it| it.available_bytes),
+    ("bytes_total", |it| it.total_bytes),
+    ("percent_full", |it| 100 - percent(it.available_bytes, it.total_bytes)),
+];
+
+/// What `fs cache` shows.
+pub(super) const CACHES: &[Figure] = &[
+    ("bytes", |it| it.cache_bytes),
+    ("hits", |it| it.cache_hits),
+    ("misses", |it| it.cache_misses),
+    ("percent_hits", |it| percent(it.cache_hits, it.cache_hits + it.cache_misses)),
+];
+
+fn percent(part: u64, all: u64) -> u64 {
+    (100 * part / all.max(1)).min(100)
+}
+
+/// Shows figures of each node; none of one that does not answer.
+pub(super) async fn figures(
+    figures: &[Figure],
+    format: Format,
+    target: &FsTarget,
+    context: &Context,
+) -> Result<()> {
+    let known = Known::of(&target.into(), context).await?;
+    let mut nodes: Vec<Uuid> = known.epoch.nodes.keys().copied().collect();
+    nodes.sort_by_key(|node| known.name(*node));
+    let stocks = futures::future::join_all(nodes.iter().map(|node| known.stock(*node))).await;
+    let names = StringArray::from_iter_values(nodes.iter().map(|node| known.name(*node)));
+    let columns = figures.iter().map(|(name, get)| (*name, numbers(&stocks, *get)));
+    let rows = RecordBatch::try_from_iter(
+        [("name", Arc::new(names) as ArrayRef)].into_iter().chain(columns),
+    );
+    write_pages(&show_batch(
+        &rows.map_err(|error| CliError::failed("show nodes", &error))?,
+        format,
+    )?)
+}
+
+fn numbers(stocks: &[Option<DescribeReply>], get: fn(&DescribeReply) -> u64) -> ArrayRef {
+    Arc::new(stocks.iter().map(|stock| stock.as_ref().map(get)).collect::<UInt64Array>())
 }
 
 /// Shows on which nodes the chunks of a file are.

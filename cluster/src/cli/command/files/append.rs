@@ -7,15 +7,13 @@ use object_store::path::Path;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::Files;
-use super::paths::is_directory;
+use super::paths::check_place;
 use crate::cli::error::{CliError, Result};
 use crate::fs::APPEND_BYTES;
 
 /// Appends a local file, or standard input as it comes. Each append ends with a line unless that is too long for one.
 pub(super) async fn append(files: &Files, local: &LocalPath, path: &Path) -> Result<()> {
-    if is_directory(&*files.store(), path).await? {
-        return Err(CliError::new(format!("/{path} is a directory")));
-    }
+    check_place(&*files.store(), path).await?;
     let failed = |error| CliError::io(format!("read {}", local.display()), error);
     let mut input: Box<dyn AsyncRead + Unpin> = if local == LocalPath::new("-") {
         Box::new(tokio::io::stdin())

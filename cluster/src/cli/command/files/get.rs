@@ -1,15 +1,17 @@
 //! Files out of the cluster.
 
-use std::path::Path as LocalPath;
+use std::fs::{File, TryLockError};
+use std::path::{Path as LocalPath, PathBuf};
 
 use futures::stream::TryStreamExt;
 use object_store::path::{Path, PathPart};
-use object_store::{GetResult, ObjectStore, ObjectStoreExt};
+use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt as _};
 use tokio::io::AsyncWriteExt;
 
 use super::each;
 use super::paths::{Entry, entry, file};
 use crate::cli::error::{CliError, Result};
+use crate::cli::progress::Meter;
 
 /// Copies files, and directories where that is asked for, to a local place: into it where it is a
 /// directory; without one here.
@@ -50,33 +52,58 @@ pub(super) async fn get(
 }
 
 async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> Result<()> {
-    let path = file(store, path).await?.location;
+    file(store, path).await?;
     if let Some(parent) = target.parent().filter(|it| !it.as_os_str().is_empty() && !it.is_dir()) {
         return Err(CliError::new(format!("directory {} does not exist", parent.display())));
     }
-    let result = store.get(&path).await?;
-    // Written beside its place, so that no half of a file is taken for it.
-    let name = path.filename().unwrap_or_default();
-    let partial = target.with_file_name(format!(".{name}.{}", std::process::id()));
-    let written = save(result, &partial).await;
-    let saved = match written {
-        Ok(()) => tokio::fs::rename(&partial, target)
-            .await
-            .map_err(|error| CliError::io(format!("write {}", target.display()), error)),
-        Err(error) => Err(error),
-    };
-    if saved.is_err() {
-        let _ = tokio::fs::remove_file(&partial).await;
-    }
-    saved
-}
-
-async fn save(result: GetResult, target: &LocalPath) -> Result<()> {
     let failed = |error| CliError::io(format!("write {}", target.display()), error);
-    let mut file = tokio::fs::File::create(target).await.map_err(failed)?;
-    let mut bytes = result.into_stream();
+    let mut result = store.get(path).await?;
+    let (partial, size) = (partial(target, &result.meta), result.meta.size);
+    let file = File::options().append(true).create(true).open(&partial).map_err(failed)?;
+    if let Err(TryLockError::WouldBlock) = file.try_lock() {
+        return Err(CliError::new(format!("another process writes {}", target.display())));
+    }
+    // A range has a byte at least.
+    let kept = file.metadata().map_err(failed)?.len().min(size.saturating_sub(1));
+    file.set_len(kept).map_err(failed)?;
+    if kept > 0 {
+        let rest = GetOptions::new().with_range(Some(GetRange::Offset(kept)));
+        result = store.get_opts(path, rest.with_if_match(result.meta.e_tag)).await?;
+    }
+    let mut meter = Meter::new(format!("/{path}"), Some(size - kept));
+    let (mut file, mut bytes) = (tokio::fs::File::from_std(file), result.into_stream());
     while let Some(piece) = bytes.try_next().await? {
         file.write_all(&piece).await.map_err(failed)?;
+        meter.add(piece.len() as u64);
     }
-    file.flush().await.map_err(failed)
+    file.flush().await.map_err(failed)?;
+    tokio::fs::rename(&partial, target).await.map_err(failed)
+}
+
+/// Returns where a file is written until it is whole. Only a get of the same version goes on with what is there.
+fn partial(target: &LocalPath, file: &ObjectMeta) -> PathBuf {
+    let version = format!("{:?} {:?}", target.file_name(), file.e_tag);
+    target.with_file_name(format!(".{:.16}.part", blake3::hash(version.as_bytes()).to_hex()))
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_get_goes_on_with_what_it_has_of_the_same_version() {
+        let (store, path, directory) =
+            (InMemory::new(), Path::from("file"), tempfile::tempdir().unwrap());
+        let target = directory.path().join("file");
+        store.put(&path, "rainstorm".into()).await.unwrap();
+        let partial = partial(&target, &store.head(&path).await.unwrap());
+        for expected in ["RAINstorm", "snowstorm"] {
+            std::fs::write(&partial, "RAIN").unwrap();
+            get_file(&store, &path, &target).await.unwrap();
+            assert_eq!(std::fs::read_to_string(&target).unwrap(), expected);
+            store.put(&path, "snowstorm".into()).await.unwrap();
+        }
+    }
 }

@@ -8,6 +8,7 @@ mod relocate;
 mod remove;
 mod sizes;
 mod tail;
+mod tree;
 
 use std::fmt::Write as _;
 use std::path::Path as LocalPath;
@@ -26,7 +27,7 @@ use self::relocate::relocate;
 use self::remove::remove;
 use self::sizes::sizes;
 use super::fsck::check;
-use super::ring::locate;
+use super::ring::{CACHES, DISKS, figures, locate};
 use crate::cli::Context;
 use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::error::{CliError, Result};
@@ -138,8 +139,10 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         FsCommand::Tail { path, lines, follow: false } => {
             tail::tail(store, &parse(&path)?, lines).await.map(drop)
         }
-        FsCommand::Ls { paths, recursive } if paths.is_empty() => list(store, "/", recursive).await,
-        FsCommand::Ls { paths, recursive } => {
+        FsCommand::Ls { paths, recursive, .. } if paths.is_empty() => {
+            list(store, "/", recursive).await
+        }
+        FsCommand::Ls { paths, recursive, .. } => {
             each(&paths, async |path| list(store, path, recursive).await).await
         }
         FsCommand::Put { locals, path, recursive, create } => {
@@ -166,6 +169,9 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         FsCommand::Mv { paths, to } => {
             relocate(store, &expand_all(store, &paths).await?, &to, relocate::How::Move).await
         }
+        FsCommand::Tree { path } => tree::tree(store, &parse(&path)?).await,
+        FsCommand::Df { format } => figures(DISKS, format, &target, context).await,
+        FsCommand::Cache { format } => figures(CACHES, format, &target, context).await,
         FsCommand::Du { path } => sizes(store, &parse(&path)?).await,
         FsCommand::Rm { paths, recursive, force } => {
             each(&paths, async |text| {

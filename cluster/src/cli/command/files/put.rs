@@ -2,16 +2,23 @@
 
 use std::path::{Path as LocalPath, PathBuf};
 
+use futures::TryFutureExt as _;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::each;
-use super::paths::{is_directory, parse};
+use super::paths::{check_place, is_directory, parse};
 use crate::cli::error::{CliError, Result};
+use crate::cli::progress::Meter;
+use crate::fs::UPLOADS;
+use crate::identity::unique_id;
 
 /// What is read of a local file at a time.
 const PART_BYTES: usize = 4 << 20;
+/// Parts that are on their way at a time.
+const PARTS_AHEAD: usize = 4;
 
 /// How files are copied.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,7 +53,7 @@ pub(super) async fn put(
             }
         };
         if stdin {
-            return upload(store, &target, tokio::io::stdin(), how.create).await;
+            return upload(store, &target, tokio::io::stdin(), None, how.create).await;
         }
         if !local.is_dir() {
             return put_file(store, local, &target, how).await;
@@ -69,7 +76,8 @@ pub(super) async fn put(
 async fn put_file(store: &dyn ObjectStore, local: &LocalPath, path: &Path, how: How) -> Result<()> {
     let read = |error| CliError::io(format!("read {}", local.display()), error);
     let file = tokio::fs::File::open(local).await.map_err(read)?;
-    upload(store, path, file, how.create).await
+    let size = file.metadata().await.map_err(read)?.len();
+    upload(store, path, file, Some(size), how.create).await
 }
 
 /// Returns the files in a local directory and below, relative to it, in the order of their names.
@@ -98,53 +106,55 @@ async fn upload(
     store: &dyn ObjectStore,
     path: &Path,
     mut input: impl AsyncRead + Unpin,
+    size: Option<u64>,
     create: bool,
 ) -> Result<()> {
+    check_place(store, path).await?;
     let first = read_part(&mut input).await?;
-    if create || first.len() < PART_BYTES {
-        // A conditional write is one request, so all of the file is held.
-        let mut all = first;
-        while all.len() % PART_BYTES == 0 && !all.is_empty() {
-            let part = read_part(&mut input).await?;
-            if part.is_empty() {
-                break;
-            }
-            all.extend(part);
-        }
+    if first.len() < PART_BYTES {
         let mode = if create { PutMode::Create } else { PutMode::Overwrite };
-        store.put_opts(path, all.into(), PutOptions::from(mode)).await?;
+        store.put_opts(path, first.into(), PutOptions::from(mode)).await?;
         return Ok(());
     }
-    let mut target = store.put_multipart(path).await?;
-    match upload_parts(&mut *target, first, input).await {
-        Ok(()) => {
-            target.complete().await?;
-            Ok(())
-        }
-        Err(error) => {
-            // What was uploaded is swept in any case.
-            let _ = target.abort().await;
-            Err(error)
-        }
+    // An upload in parts has no condition, and a move has.
+    let aside = create.then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));
+    let mut target = store.put_multipart(aside.as_ref().unwrap_or(path)).await?;
+    let meter = Meter::new(format!("/{path}"), size);
+    if let Err(error) = upload_parts(&mut *target, first, input, meter).await {
+        // What was uploaded is swept in any case.
+        let _ = target.abort().await;
+        return Err(error);
     }
+    target.complete().await?;
+    if let Some(aside) = aside
+        && let Err(error) = store.rename_if_not_exists(&aside, path).await
+    {
+        store.delete(&aside).await?;
+        return Err(error.into());
+    }
+    Ok(())
 }
 
 async fn upload_parts(
     target: &mut dyn MultipartUpload,
     first: Vec<u8>,
-    mut input: impl AsyncRead + Unpin,
+    input: impl AsyncRead + Unpin,
+    mut meter: Meter,
 ) -> Result<()> {
-    let mut part = first;
-    while !part.is_empty() {
-        target.put_part(part.into()).await?;
-        part = read_part(&mut input).await?;
-    }
-    Ok(())
+    let rest = stream::try_unfold(input, |mut input| async {
+        let part = read_part(&mut input).await?;
+        Ok::<_, CliError>((!part.is_empty()).then_some((part, input)))
+    });
+    let puts = stream::iter([Ok(first)]).chain(rest).map_ok(|part| {
+        let bytes = part.len() as u64;
+        target.put_part(part.into()).map_ok(move |()| bytes).err_into()
+    });
+    puts.try_buffer_unordered(PARTS_AHEAD).map_ok(|bytes| meter.add(bytes)).try_collect().await
 }
 
 /// Reads a whole part, or what is left.
 async fn read_part(input: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>> {
-    let mut part = Vec::new();
+    let mut part = Vec::with_capacity(PART_BYTES);
     let read = input.take(PART_BYTES as u64).read_to_end(&mut part).await;
     read.map_err(|error| CliError::io("read the local file", error))?;
     Ok(part)

@@ -5,7 +5,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::each;
-use super::paths::{Entry, entry, is_directory, parse};
+use super::paths::{Entry, check_place, entry, is_directory, parse};
 use super::remove::check_not_needed;
 use crate::cli::error::{CliError, Result};
 
@@ -61,6 +61,7 @@ pub(super) async fn relocate(
 }
 
 async fn one(store: &dyn ObjectStore, from: &Path, to: &Path, how: How) -> Result<()> {
+    check_place(store, to).await?;
     match how {
         How::Copy { .. } => store.copy(from, to).await?,
         How::Move => store.rename(from, to).await?,
