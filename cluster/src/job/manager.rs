@@ -52,6 +52,7 @@ pub struct JobManager {
     workers: Vec<WorkerSlots>,
     /// What to deploy, until there are workers.
     prepared: Option<Prepared>,
+    homes: super::Homes,
     /// Where the next attempt begins: at the last checkpoint that `head` names, if there is one. Known
     /// once the job has been prepared.
     start: Option<Start>,
@@ -140,6 +141,7 @@ impl JobManager {
             ancestors: Vec::new(),
             workers: Vec::new(),
             prepared: None,
+            homes: BTreeMap::new(),
             start: None,
             restarts: Restarts::new(graph.settings.restarts),
             counts: Counts::default(),
@@ -274,6 +276,7 @@ impl JobManager {
         }
         self.generation = prepared.generation;
         self.committed = prepared.committed;
+        self.homes.clone_from(&prepared.homes);
         if let Some(manifest) = &prepared.restored {
             self.ancestors = manifest.ancestors_of(self.generation.0);
         }
@@ -330,7 +333,7 @@ impl JobManager {
             attempt: self.attempt,
             graph: PlannedGraph(Arc::clone(&self.graph)),
             placement: placement.clone(),
-            splits: restore::deal_splits(&self.graph, &splits),
+            splits: restore::deal_splits(&self.graph, &splits, &placement, &self.homes),
             state: prepared.restored.map_or_else(Vec::new, |manifest| manifest.state.clone()),
             counts: self.counts,
         });

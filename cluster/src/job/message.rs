@@ -203,9 +203,14 @@ pub struct Prepared {
     /// The splits of each source's stage, at their first positions; empty where `restored` has
     /// them.
     pub splits: BTreeMap<StageId, Vec<SplitState>>,
+    /// Where splits are read without the network.
+    pub homes: Homes,
     /// The attempt that runs already. The rest then says where the one after it would start.
     pub adopted: Option<Adopted>,
 }
+
+/// The workers on whose disks splits lie, by the ids of those.
+pub type Homes = BTreeMap<String, Vec<WorkerId>>;
 
 /// An attempt that another master has deployed, of which all tasks are still there.
 #[derive(Debug, Clone, PartialEq, Eq)]

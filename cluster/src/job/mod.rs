@@ -34,7 +34,7 @@ mod store;
 pub use manager::JobManager;
 pub use manifest::{Ancestor, CheckpointRef, Head, Manifest, OperatorKey, SourceState, StatePlace};
 pub use message::{
-    Adopted, Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph,
+    Adopted, Deployment, Effect, Failure, Homes, JobConfig, JobState, Kept, Message, PlannedGraph,
     Prepared, RestorePoint, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
 pub use store::{CheckpointStore, HeldHead};

@@ -11,21 +11,33 @@ use rainstorm_engine::{Error, OperatorId, Result, StageId};
 
 use super::json;
 use super::manifest::{FORMAT, Head, Manifest, OperatorKey};
+use super::message::{Homes, WorkerId};
 
 /// Deals the splits of each source out over its subtasks, whatever their number was when a
 /// checkpoint was taken. Open and finished splits are dealt apart, so that no subtask gets only
-/// finished ones while others have several open ones.
+/// finished ones while others have several open ones. In each round a subtask gets one, if possible one that lies
+/// on its worker: locality costs neither balance nor the order of files.
 pub(crate) fn deal_splits(
     graph: &JobGraph,
     by_stage: &BTreeMap<StageId, Vec<SplitState>>,
+    placement: &BTreeMap<TaskId, WorkerId>,
+    homes: &Homes,
 ) -> BTreeMap<TaskId, Vec<SplitState>> {
     let mut dealt = BTreeMap::new();
     for stage in graph.stages.iter().filter(|stage| stage.source.is_some()) {
         let splits = by_stage.get(&stage.id).map_or(&[][..], Vec::as_slice);
         let mut subtasks = vec![Vec::new(); stage.parallelism];
         for finished in [false, true] {
-            for (n, split) in splits.iter().filter(|split| split.finished == finished).enumerate() {
-                subtasks[n % stage.parallelism].push(split.clone());
+            let mut free = Vec::new();
+            for state in splits.iter().filter(|split| split.finished == finished) {
+                if free.is_empty() {
+                    free.extend(0..stage.parallelism);
+                }
+                let worker = |subtask| &placement[&TaskId { stage: stage.id, subtask }];
+                let home = homes
+                    .get(&state.split.id)
+                    .and_then(|homes| free.iter().position(|it| homes.contains(worker(*it))));
+                subtasks[free.remove(home.unwrap_or(0))].push(state.clone());
             }
         }
         for (subtask, splits) in subtasks.into_iter().enumerate() {
@@ -215,7 +227,12 @@ mod tests {
     fn open_splits_are_spread_apart_from_finished_ones() {
         let graph = simulated_graph::graph(2);
         let splits = ["a", "b", "c", "d"].map(|id| split(id, id == "a" || id == "c"));
-        let dealt = deal_splits(&graph, &[(StageId(0), splits.to_vec())].into());
+        let dealt = deal_splits(
+            &graph,
+            &[(StageId(0), splits.to_vec())].into(),
+            &BTreeMap::new(),
+            &Homes::new(),
+        );
         let names: Vec<Vec<_>> = dealt
             .values()
             .map(|splits| splits.iter().map(|state| state.split.id.as_str()).collect())
@@ -295,5 +312,20 @@ mod tests {
 
     fn check(graph: &JobGraph, manifest: &Manifest) -> Result<(), String> {
         super::check(graph, &head(4), manifest).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn splits_go_to_the_workers_that_have_them_as_far_as_that_is_even() {
+        let splits = [(StageId(0), ["a", "b", "c", "d"].map(|id| split(id, false)).to_vec())];
+        let placement = [(0, "far"), (1, "near")]
+            .map(|(subtask, name)| (TaskId { stage: StageId(0), subtask }, WorkerId::new(name)));
+        let homes = ["a", "c", "d"].map(|id| (id.to_owned(), vec![WorkerId::new("near")]));
+        let dealt = deal_splits(
+            &simulated_graph::graph(2),
+            &splits.into(),
+            &placement.into(),
+            &homes.into(),
+        );
+        assert!(dealt.values().flatten().map(|state| &state.split.id).eq(["b", "d", "a", "c"]));
     }
 }

@@ -237,6 +237,7 @@ impl Simulation {
             committed: Epoch(last_epoch),
             restored,
             splits: [(StageId(0), (1..=SPLITS).map(split).collect())].into(),
+            homes: BTreeMap::new(),
             adopted,
         };
         self.after("", What::Answer(run, Message::Prepared(Box::new(prepared))));

@@ -16,7 +16,7 @@ use super::attempts::LastAttempt;
 use super::convert::SharedGraph;
 use crate::fs::timeline_start;
 use crate::job::{
-    CheckpointStore, Head, HeldHead, JobConfig, Manifest, Prepared, RestorePoint, restore,
+    CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, Prepared, RestorePoint, restore,
 };
 
 /// How often a commit that failed is repeated before the job fails.
@@ -209,6 +209,20 @@ fn is_before_recovery(shared: &Shared, generation: u64) -> bool {
 fn tables(graph: &JobGraph) -> impl Iterator<Item = &SinkSpec> {
     let sinks = graph.stages.iter().filter_map(|stage| stage.sink.as_ref());
     sinks.filter(|spec| matches!(spec.target, SinkTarget::Connector { .. }))
+}
+
+/// Finds the workers that have those splits of a start on their disks which are files of the cluster.
+pub(super) fn homes(shared: &Shared, start: &Prepared) -> Homes {
+    let Some(records) = &shared.node.records else { return Homes::new() };
+    let members = shared.node.members.members().into_iter();
+    let names: BTreeMap<_, _> = members.map(|(member, _)| (member.uuid, member.id)).collect();
+    let restored = start.restored.iter().flat_map(|manifest| manifest.sources.values());
+    let splits = restored.map(|source| &source.splits).chain(start.splits.values()).flatten();
+    let homes = |state: &SplitState| {
+        let nodes = records.homes(&state.split.id);
+        (state.split.id.clone(), nodes.iter().filter_map(|node| names.get(node).cloned()).collect())
+    };
+    splits.filter(|state| !state.finished).map(homes).collect()
 }
 
 async fn list_splits(

@@ -233,6 +233,7 @@ pub(super) async fn master(
 ) -> Arc<Shared> {
     let caller = Caller::default();
     let context = Context {
+        records: None,
         name: "m".into(),
         address: "127.0.0.1:1".into(),
         identity: Identity { cluster_id: None, node_id: Uuid::nil(), boot: 1 },

@@ -11,6 +11,7 @@ use rainstorm_engine::time::ClockRef;
 
 use super::Config;
 use crate::dial::{Caller, Route};
+use crate::fs::Sdfs;
 use crate::identity::Identity;
 use crate::membership::{Member, MembershipRef, NodeId, Role};
 use crate::monitor::ClusterTables;
@@ -32,6 +33,8 @@ pub(crate) struct Context {
     pub(crate) clock: ClockRef,
     /// The cluster's files, where checkpoints and the catalog are, too.
     pub(crate) files: Arc<dyn ObjectStore>,
+    /// Their records, where it is a master.
+    pub(crate) records: Option<Sdfs>,
     /// Whether a query may read the standard input of this process.
     pub(crate) standard_input: bool,
 }

@@ -187,6 +187,7 @@ impl Node {
         let context = Context {
             name,
             identity: data.identity(),
+            records: files.clone(),
             files: store(files.as_ref(), &leader, &chunks),
             caller,
             address,

@@ -12,7 +12,7 @@ use super::Driver;
 use crate::job::{CheckpointRef, HeldHead, Kept, Manifest, Message, StatePlace};
 use crate::master::attempts::{AttemptRecord, StoredGraph};
 use crate::master::convert::SharedGraph;
-use crate::master::tables::{prepare, publish};
+use crate::master::tables::{homes, prepare, publish};
 
 /// What came of one: `head` as it is now, where it was written, and the answer.
 pub(super) type Stored = Result<(Option<HeldHead>, Message)>;
@@ -24,8 +24,9 @@ impl Driver {
         let (job, sinks) = (Arc::clone(&self.job), Arc::clone(&self.sinks));
         let last = self.run.last_attempt.take();
         self.storing.spawn(async move {
-            let (held, prepared) =
+            let (held, mut prepared) =
                 prepare(&shared, &sinks, &store, &graph, &config, last.as_ref()).await?;
+            prepared.homes = homes(&shared, &prepared);
             if let Some(last) = last.filter(|_| prepared.adopted.is_some()) {
                 job.adopts(last.record.run, shared.jobs.inherited(job.id.as_str()));
             }
