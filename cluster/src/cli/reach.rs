@@ -6,6 +6,8 @@ use std::time::Duration;
 use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_proto::client::ListAdminStatesRequest;
 use rainstorm_proto::client::client_client::ClientClient;
+use rainstorm_proto::masters::DescribeRequest;
+use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListReply, ListRequest, MemberStatus};
 use tonic::Code;
@@ -97,7 +99,9 @@ async fn lead(
             Ok(None) => return Ok((channel, address, known.members)),
             Ok(Some(master)) => master.to_owned(),
             // Another one may be about to.
-            Err(error) if tries == 0 || masters(&known.members).count() < 2 => return Err(error),
+            Err(error) if tries == 0 || masters(&known.members).count() < 2 => {
+                return Err(lack_of_majority(&known.members, context).await.unwrap_or(error));
+            }
             Err(_) => {
                 SystemClock.sleep(LEADER_INTERVAL).await;
                 continue;
@@ -113,6 +117,16 @@ async fn lead(
             _ => SystemClock.sleep(LEADER_INTERVAL).await,
         }
     }
+}
+
+/// Asks a master that runs which others it misses.
+async fn lack_of_majority(members: &[MemberStatus], context: &Context) -> Option<CliError> {
+    let master = masters(members).find(|master| master.state == "alive")?;
+    let mut client = MastersClient::new(connect(&master.address, context).await.ok()?);
+    let reply = tokio::time::timeout(LEADER_TIMEOUT, client.describe(DescribeRequest {})).await;
+    let trouble = reply.ok()?.ok()?.into_inner().trouble;
+    let advice = "start them, or see `rainstorm masters recover` if they are lost";
+    (!trouble.is_empty()).then(|| CliError::new(format!("{trouble}; {advice}")))
 }
 
 fn masters(members: &[MemberStatus]) -> impl Iterator<Item = &MemberStatus> {

@@ -9,7 +9,7 @@ use rainstorm_proto::masters::{DescribeRequest, RemoveRequest};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::{Config, Context, StartError};
+use super::{Config, Context, StartError, original};
 use crate::dial::Route;
 use crate::fs::{self, Chunks, FsError, RemoteStore, RoutedStore, Sdfs, SdfsStore, StoredLog};
 use crate::identity::DataDirectory;
@@ -19,10 +19,20 @@ use crate::raft::wire;
 const RETIRE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Reads the log of a master, or begins one and with it a cluster. Blocks on the disk.
-///
+pub(super) fn read_log(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
+    let log = read_or_renew(data, config)?;
+    if original::is_copy(data.path()) && !log.is_only_of(data.identity().node_id) {
+        return Err(StartError::Copied(data.path().display().to_string()));
+    }
+    if let Err(error) = original::mark(data.path()) {
+        tracing::warn!(%error, "copies of the data directory may not be told from it");
+    }
+    Ok(log)
+}
+
 /// A master whose log is damaged or gone has forgotten what it voted for and what it acknowledged, so it must never
 /// vote as itself again. It becomes a new node, which takes a snapshot from the others.
-pub(super) fn read_log(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
+fn read_or_renew(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
     let files = fs::Config::of(data, Arc::clone(&config.clock));
     if data.identity().cluster_id.is_none() {
         return first_log(data, &files, config);

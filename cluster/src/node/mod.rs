@@ -7,6 +7,7 @@ mod context;
 mod files;
 mod leading;
 mod logging;
+mod original;
 mod server;
 mod working;
 
@@ -120,6 +121,13 @@ pub enum StartError {
         "this master has lost its log: name another master with --join, or see `rainstorm masters restore`"
     )]
     LogLost(#[source] fs::FsError),
+    /// The directory of one of several masters is not where it was written. Somebody has to say whether it is the
+    /// newest.
+    #[error(
+        "data directory {0} is a copy, and a master must not forget what it has promised. If it was moved here as it \
+         was last used, remove {0}/original. If it is older, or the original is still used, empty it and --join"
+    )]
+    Copied(String),
     /// The cluster does not take the node in: it is of another cluster or version, or another node
     /// has its name. Something has to be changed.
     #[error("the node at {peer} refuses this one: {reason}")]

@@ -97,6 +97,9 @@ pub(crate) enum MastersCommand {
     Backup {
         /// The file
         file: PathBuf,
+        /// Replace it where it exists
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         target: Target,
     },

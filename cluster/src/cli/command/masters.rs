@@ -55,7 +55,13 @@ pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> 
                 handed_over.map(drop).map_err(|status| CliError::status(&status))
             }
             MastersCommand::Recover { force, directory } => recover(&directory.data, *force),
-            MastersCommand::Backup { file, target } => {
+            MastersCommand::Backup { file, force: false, .. } if file.exists() => {
+                Err(CliError::new(format!(
+                    "{} exists already: replace it with --force",
+                    file.display()
+                )))
+            }
+            MastersCommand::Backup { file, target, .. } => {
                 backup(reach(target).await?, file, context).await
             }
             MastersCommand::Restore { file, directory } => restore(file, &directory.data),
@@ -132,7 +138,16 @@ async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()
             "master {name} is running: stop it first, or it would be taken in again"
         )));
     }
-    change(async || client.remove(RemoveRequest { node: wire::bytes(node) }).await).await
+    change(async || client.remove(RemoveRequest { node: wire::bytes(node) }).await).await?;
+    // One more change makes the number of voters odd again.
+    change(async || {
+        let masters = client.describe(DescribeRequest {}).await?.into_inner().masters;
+        let is_odd = masters.iter().filter(|master| master.votes).count() % 2 == 1;
+        is_odd
+            .then_some(())
+            .ok_or_else(|| Status::unavailable("an even number of masters still votes"))
+    })
+    .await
 }
 
 /// Has a master vote that runs.
