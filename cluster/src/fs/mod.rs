@@ -35,6 +35,8 @@ mod disk_tests;
 #[cfg(test)]
 mod model_tests;
 #[cfg(test)]
+mod simulation;
+#[cfg(test)]
 mod tests;
 
 pub(crate) use append::APPEND_BYTES;

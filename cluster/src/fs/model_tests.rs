@@ -419,7 +419,7 @@ async fn a_repeated_request_is_applied_once_and_a_write_without_its_commit_never
             ..Default::default()
         };
         let mut parts = vec![Part::Header(header), Part::Data(Bytes::from_static(b"x"))];
-        parts.extend(commit.then_some(Part::Commit(proto::PutCommit {})));
+        parts.extend(commit.then_some(Part::Commit(proto::PutCommit::default())));
         let parts = parts.into_iter().map(|part| proto::PutRequest { part: Some(part) });
         futures::stream::iter(parts.collect::<Vec<_>>())
     };

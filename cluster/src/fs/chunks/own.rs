@@ -147,6 +147,7 @@ impl Chunks {
     }
 
     /// Tells whether this node has a chunk, as far as it knows without looking.
+    #[cfg(test)]
     pub(crate) fn holds(&self, id: &ChunkId) -> bool {
         self.shelf().holds(id)
     }
