@@ -75,6 +75,8 @@ async fn one_master_conforms() {
 }
 
 #[tokio::test]
-async fn three_masters_conform() {
-    check_cluster(&Quorum::of_three().await).await;
+async fn three_masters_and_two_workers_conform() {
+    let mut quorum = Quorum::of_three().await;
+    quorum.grow(&["w1", "w2"]).await;
+    check_cluster(&quorum).await;
 }

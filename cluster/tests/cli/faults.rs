@@ -27,7 +27,7 @@ const WRITERS: usize = 3;
 const JOURNAL: &str = "journal";
 const LINE_BYTES: usize = 1000;
 
-fn setting(name: &str, default: u64) -> u64 {
+pub(crate) fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
 }
 
@@ -37,12 +37,12 @@ fn line(writer: usize, round: usize) -> String {
 
 /// Returns the file that a round leaves. Some are in chunks.
 fn file(writer: usize, round: usize) -> (Path, String) {
-    let lines = if round.is_multiple_of(8) { 40 } else { 1 };
+    let lines = if round.is_multiple_of(2) { 40 } else { 1 };
     (format!("files/{writer}-{round}").into(), line(writer, round).repeat(lines))
 }
 
 /// Writers, each of whose calls fails or shows if it is done twice.
-struct Load {
+pub(crate) struct Load {
     store: RemoteStore,
     /// How many each has finished.
     rounds: [Cell<usize>; WRITERS],
@@ -53,7 +53,7 @@ struct Load {
 
 impl Load {
     /// Writes for as long as there are faults, and checks what is there afterwards.
-    async fn during(store: RemoteStore, faults: impl AsyncFnOnce(&Self)) {
+    pub(crate) async fn during(store: RemoteStore, faults: impl AsyncFnOnce(&Self)) {
         let load = Self {
             store,
             rounds: Default::default(),
@@ -97,7 +97,7 @@ impl Load {
     }
 
     /// Waits until each writer has done a whole round more.
-    async fn goes_on(&self) {
+    pub(crate) async fn goes_on(&self) {
         for (rounds, before) in self.rounds.iter().zip(self.rounds.clone()) {
             eventually("writes go on", async || rounds.get().checked_sub(before.get() + 2)).await;
         }
@@ -129,7 +129,7 @@ impl Load {
     }
 
     /// Waits until the others have gone on without a master, and as much longer as was asked for.
-    async fn outage(&self) {
+    pub(crate) async fn outage(&self) {
         self.goes_on().await;
         SystemClock.sleep(Duration::from_secs(setting("RAINSTORM_MASTERS_OUTAGE", 0))).await;
     }
@@ -166,12 +166,7 @@ async fn a_leader_that_is_stopped_and_woken_changes_nothing() {
 #[tokio::test]
 async fn a_leader_that_is_heard_but_cannot_be_reached_is_replaced() {
     let (mut quorum, proxy) = (Quorum::new(), Proxy::start().await);
-    quorum
-        .start_with(
-            "a",
-            &["--listen", &proxy.back.to_string(), "--advertise", &proxy.front.to_string()],
-        )
-        .await;
+    quorum.start_behind("a", &proxy).await;
     quorum.start("b").await;
     quorum.start("c").await;
     while quorum.settle(&MASTERS).await != "a" {

@@ -20,6 +20,7 @@ mod proxy;
 mod quorum;
 mod recovery;
 mod ring;
+mod ring_faults;
 mod scripts;
 mod statements;
 mod tables;

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Child;
 
 use crate::clusters::{CHECKING, serving};
-use crate::{interrupt, run};
+use crate::{interrupt, rainstorm, run};
 
 /// Returns the masters' names by their roles, once these are as many of each as expected.
 async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<String> {
@@ -157,4 +158,23 @@ async fn another_cluster_at_an_address_that_is_remembered_stops_nobody() {
     let named = run(here, &[&own[..], &["--join", &other]].concat()).await;
     assert_eq!(named.code, Some(1));
     assert!(named.stderr.contains("cluster"), "{}", named.stderr);
+}
+
+#[tokio::test]
+async fn local_starts_three_masters_and_goes_on_with_their_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    for command in [&["fs", "put", "-", "/kept"][..], &["fs", "stat", "/kept"]] {
+        let mut local =
+            rainstorm(here, &["local", "--masters", "3", "--workers", "1"]).spawn().unwrap();
+        let mut lines = BufReader::new(local.stdout.take().unwrap()).lines();
+        for _ in 0..3 {
+            let line = lines.next_line().await.unwrap().unwrap();
+            roles(here, line.strip_prefix("master ").unwrap(), &["leader", "voter", "voter"]).await;
+        }
+        let ran = run(here, command).await;
+        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+        interrupt(&local).await;
+        assert!(local.wait().await.unwrap().success());
+    }
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio_util::io::InspectReader;
 
 /// Forwards connections and packets. While it is cut packets are lost, and connections stand still without a word.
 pub(crate) struct Proxy {
@@ -16,6 +18,7 @@ pub(crate) struct Proxy {
     /// and where it is to listen.
     pub(crate) back: SocketAddr,
     pub(crate) is_cut: watch::Sender<bool>,
+    sent: Arc<AtomicUsize>,
     _forwarding: JoinSet<()>,
 }
 
@@ -24,9 +27,20 @@ impl Proxy {
         let (listener, socket) = bind().await;
         let (front, back) = (socket.local_addr().unwrap(), bind().await.0.local_addr().unwrap());
         let (is_cut, mut forwarding) = (watch::Sender::new(false), JoinSet::new());
-        forwarding.spawn(forward_connections(listener, back, is_cut.subscribe()));
+        let sent = Arc::default();
+        forwarding.spawn(forward_connections(
+            listener,
+            back,
+            is_cut.subscribe(),
+            Arc::clone(&sent),
+        ));
         forwarding.spawn(forward_packets(Arc::new(socket), back, is_cut.subscribe()));
-        Self { front, back, is_cut, _forwarding: forwarding }
+        Self { front, back, is_cut, sent, _forwarding: forwarding }
+    }
+
+    /// Returns how much has gone to the node over connections.
+    pub(crate) fn bytes_sent(&self) -> usize {
+        self.sent.load(Ordering::Relaxed)
     }
 }
 
@@ -40,13 +54,21 @@ async fn bind() -> (TcpListener, UdpSocket) {
     }
 }
 
-async fn forward_connections(front: TcpListener, back: SocketAddr, is_cut: watch::Receiver<bool>) {
+async fn forward_connections(
+    front: TcpListener,
+    back: SocketAddr,
+    is_cut: watch::Receiver<bool>,
+    sent: Arc<AtomicUsize>,
+) {
     let mut connections = JoinSet::new();
-    while let Ok((mut near, _)) = front.accept().await {
+    while let Ok((near, _)) = front.accept().await {
         let Ok(mut far) = TcpStream::connect(back).await else { continue };
-        let mut is_cut = is_cut.clone();
+        let (mut is_cut, sent) = (is_cut.clone(), Arc::clone(&sent));
         connections.spawn(async move {
             let _ = (near.set_nodelay(true), far.set_nodelay(true));
+            let mut near = InspectReader::new(near, |bytes| {
+                _ = sent.fetch_add(bytes.len(), Ordering::Relaxed)
+            });
             let mut copy = std::pin::pin!(copy_bidirectional(&mut near, &mut far));
             while is_cut.wait_for(|is_cut| !is_cut).await.is_ok() {
                 tokio::select! {

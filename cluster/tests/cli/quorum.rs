@@ -1,4 +1,4 @@
-//! Masters as processes, to which anything may be done.
+//! Nodes as processes, to which anything may be done.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -12,9 +12,10 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Child;
 
+use crate::proxy::Proxy;
 use crate::{Ran, rainstorm, run};
 
-/// Masters, each with a data directory of its name.
+/// Nodes, each with a data directory of its name. Those whose names begin with `w` are workers, others masters.
 pub(crate) struct Quorum {
     pub(crate) running: BTreeMap<String, Child>,
     /// Of all that were ever started.
@@ -33,6 +34,10 @@ pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Opt
         }
     };
     tokio::time::timeout(Duration::from_mins(2), looking).await.expect(what)
+}
+
+fn role(name: &str) -> &'static str {
+    if name.starts_with('w') { "worker" } else { "master" }
 }
 
 impl Quorum {
@@ -64,9 +69,14 @@ impl Quorum {
         self.start_with(name, &["--listen", &listen]).await;
     }
 
+    pub(crate) async fn start_behind(&mut self, name: &str, proxy: &Proxy) {
+        let (back, front) = (proxy.back.to_string(), proxy.front.to_string());
+        self.start_with(name, &["--listen", &back, "--advertise", &front]).await;
+    }
+
     pub(crate) async fn start_with(&mut self, name: &str, arguments: &[&str]) {
         let mut command =
-            rainstorm(self.directory.path(), &["master", "--name", name, "--data", name]);
+            rainstorm(self.directory.path(), &[role(name), "--name", name, "--data", name]);
         command.args(arguments).stderr(File::create(self.path(&format!("{name}.stderr"))).unwrap());
         if !self.running.is_empty() {
             command.args(["--join", &self.masters()]);
@@ -79,7 +89,7 @@ impl Quorum {
             Some((child, line?))
         })
         .await;
-        self.addresses.insert(name.to_owned(), line.replace("master ", ""));
+        self.addresses.insert(name.to_owned(), line.replace(role(name), "").trim().to_owned());
         self.running.insert(name.to_owned(), child);
     }
 
@@ -92,9 +102,14 @@ impl Quorum {
         std::fs::read_to_string(self.path(&format!("{name}.stderr"))).unwrap()
     }
 
-    /// Returns the addresses of those that run, as `--master` takes them.
+    /// Returns the addresses of the masters that run, as `--master` takes them.
     pub(crate) fn masters(&self) -> String {
-        self.running.keys().map(|name| &*self.addresses[name]).collect::<Vec<_>>().join(",")
+        self.running
+            .keys()
+            .filter(|name| role(name) == "master")
+            .map(|name| &*self.addresses[name])
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// Runs a command line of words without spaces.
@@ -130,6 +145,29 @@ impl Quorum {
             rows.iter().find(|row| is_settled && row[1] == "leader").map(|row| row[0].to_owned())
         })
         .await
+    }
+
+    /// Returns the rows that a command lists.
+    pub(crate) async fn rows(&self, command: &str) -> Vec<Vec<String>> {
+        let listed = self.run(&format!("{command} --format csv --master {}", self.masters())).await;
+        listed
+            .stdout
+            .lines()
+            .skip(1)
+            .map(|row| row.split(',').map(str::to_owned).collect())
+            .collect()
+    }
+
+    /// Starts nodes, and waits until all that run are on the ring.
+    pub(crate) async fn grow(&mut self, names: &[&str]) {
+        for name in names {
+            self.start(name).await;
+        }
+        eventually("all are on the ring", async || {
+            let active = self.rows("ring").await.iter().filter(|row| row[1] == "active").count();
+            (active == self.running.len()).then_some(())
+        })
+        .await;
     }
 
     /// Returns the files, by whichever leads of those that run now.

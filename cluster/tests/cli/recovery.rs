@@ -2,9 +2,12 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Stdio;
 
 use object_store::{Error, ObjectStoreExt as _};
 use rainstorm_cluster::fs::{FsError, FsErrorKind};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
 
 use crate::quorum::{Quorum, eventually};
 
@@ -140,6 +143,7 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
     assert!(
         quorum.succeeds("masters backup saved --data a").await.contains("of which 1 need chunks")
     );
+    quorum.fails("masters backup saved --data a", "exists already").await;
     quorum.put("later", 1).await;
     quorum.kill("a").await;
 
@@ -158,4 +162,80 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
     quorum.fails("masters restore saved --data other", "belongs to another cluster").await;
     flip_bit(&quorum.path("saved"));
     quorum.fails("masters restore saved --data newer", "saved is damaged").await;
+}
+
+#[tokio::test]
+async fn a_copy_of_a_voter_does_not_vote_until_somebody_says_that_it_is_the_newest() {
+    let mut quorum = Quorum::of_three().await;
+    eventually("names are kept", async || {
+        fs::read_to_string(quorum.path("a/sdfs/voters")).ok()?.lines().nth(2).map(drop)
+    })
+    .await;
+    for name in ["a", "b", "c"] {
+        quorum.kill(name).await;
+    }
+    quorum.start("a").await;
+    quorum.fails("fs ls --data a", "no majority of the 3 masters; missing: b at 127.0.0.1:").await;
+    fs::rename(quorum.path("c"), quorum.path("old")).unwrap();
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args(["old", "c"].map(|it| quorum.path(it)))
+            .status()
+            .await
+            .unwrap()
+            .success()
+    );
+    quorum.fails("master --listen 127.0.0.1:0 --data c", "data directory c is a copy").await;
+    fs::remove_file(quorum.path("c/original")).unwrap();
+    quorum.start("c").await;
+    quorum.put("again", 1).await;
+}
+
+#[tokio::test]
+async fn of_five_masters_three_vote_once_one_is_removed() {
+    let mut quorum = Quorum::of_three().await;
+    quorum.grow(&["d", "e"]).await;
+    quorum.settle(&["a", "b", "c", "d", "e"]).await;
+    crate::interrupt(&quorum.running["e"]).await;
+    quorum.running.remove("e").unwrap().wait().await.unwrap();
+    eventually("it is removed", async || {
+        quorum.run("masters remove e --data a").await.code.filter(|code| *code == 0)
+    })
+    .await;
+    let mut roles: Vec<_> =
+        quorum.rows("masters").await.into_iter().map(|row| row[1].clone()).collect();
+    roles.sort();
+    assert_eq!(roles, ["leader", "learner", "voter", "voter"]);
+}
+
+/// The disk is a small `tmpfs` in a namespace of the master's own, where the system allows for one.
+#[tokio::test]
+async fn a_full_disk_refuses_writes_until_a_file_is_removed() {
+    let quorum = Quorum::new();
+    fs::create_dir(quorum.path("disk")).unwrap();
+    let on_small_disk = |line: &str| {
+        let mut command = Command::new("unshare");
+        let script = format!("mount -t tmpfs -o size=8m none disk && exec {line}");
+        command.args(["-rm", "sh", "-c", &script, env!("CARGO_BIN_EXE_rainstorm")]);
+        command.current_dir(quorum.path("")).stdout(Stdio::piped()).kill_on_drop(true);
+        command
+    };
+    if !on_small_disk("true").status().await.is_ok_and(|status| status.success()) {
+        return eprintln!("not tested: this system has no namespaces for users");
+    }
+    let mut master =
+        on_small_disk(r#""$0" master --listen 127.0.0.1:0 --data disk"#).spawn().unwrap();
+    let by =
+        BufReader::new(master.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
+    for name in ["x", "y"] {
+        fs::write(quorum.path(name), name.repeat(4 << 20)).unwrap();
+    }
+    quorum.succeeds(&format!("fs put x /x --{by}")).await;
+    let put = format!("fs put y /y --{by}");
+    quorum.fails(&put, "disk is full").await;
+    assert!(quorum.succeeds(&format!("fs cat /x --{by}")).await == "x".repeat(4 << 20));
+    quorum.succeeds(&format!("fs rm /x --{by}")).await;
+    eventually("there is room", async || quorum.run(&put).await.code.filter(|code| *code == 0))
+        .await;
 }

@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use crate::clusters::serving;
+use crate::proxy::Proxy;
+use crate::quorum::Quorum;
 use crate::run;
+use object_store::ObjectStoreExt as _;
 
 /// Runs a command to a cluster that has to succeed.
 async fn ask(here: &Path, arguments: &[&str], master: &str) -> String {
@@ -72,8 +75,7 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
     while !ask(here, &["fs", "fsck"], &by).await.contains("of which 0 are") {}
 
     ask(here, &["decommission", "a"], &by).await;
-    ring(here, &by, |rows| rows.iter().any(|row| row[..2] == ["a", "leaving"] && row[4] == "0"))
-        .await;
+    assert!(workers[0].wait().await.unwrap().success() && first_chunk(&here.join("a")).is_none());
     while missing(here, &by).await != [""; 6] {}
     for worker in &mut workers[1..3] {
         worker.kill().await.unwrap();
@@ -84,4 +86,61 @@ async fn chunks_survive_the_loss_of_two_nodes_and_move_from_one_that_goes() {
     // Nobody needs them any more.
     ask(here, &["fs", "rm", "/large"], &by).await;
     ring(here, &by, |rows| rows.iter().all(|row| row[4].is_empty() || row[4] == "0")).await;
+}
+
+const CHUNK_BYTES: usize = 4 << 20;
+
+/// Starts a master that owns no chunks, and a worker.
+async fn weightless_master() -> Quorum {
+    let mut quorum = Quorum::new();
+    quorum.start_with("a", &["--listen", "127.0.0.1:0", "--weight", "0"]).await;
+    quorum.grow(&["w"]).await;
+    quorum
+}
+
+#[tokio::test]
+async fn clients_go_past_the_master_and_read_again_from_their_own_cache() {
+    let quorum = weightless_master().await;
+    let (store, path, content) = (quorum.store(), "file".into(), vec![7; CHUNK_BYTES]);
+    store.put(&path, content.clone().into()).await.unwrap();
+    for reader in [&store, &store, &store, &quorum.store()] {
+        assert!(reader.get(&path).await.unwrap().bytes().await.unwrap() == content);
+    }
+    assert_eq!(
+        quorum.rows("fs cache").await,
+        [["a", "0", "0", "0", "0"], ["w", "4194304", "1", "1", "50"]]
+    );
+    assert!(quorum.rows("fs df").await.iter().map(|row| &row[1]).eq(["0", "4194304"]));
+}
+
+#[tokio::test]
+async fn a_put_that_broke_off_sends_only_the_rest_when_it_is_repeated() {
+    let (mut quorum, proxy) = (Quorum::new(), Proxy::start().await);
+    quorum.start("a").await;
+    quorum.start_behind("w", &proxy).await;
+    quorum.grow(&[]).await;
+    let content = [1, 2, 3].map(|byte| vec![byte; CHUNK_BYTES]).concat();
+    let mut upload = quorum.store().put_multipart(&"file".into()).await.unwrap();
+    upload.put_part(content[..2 * CHUNK_BYTES].to_vec().into()).await.unwrap();
+    drop(upload);
+    std::fs::write(quorum.path("file"), &content).unwrap();
+    quorum.succeeds("fs put file /file --data a").await;
+    assert_eq!(proxy.bytes_sent() / CHUNK_BYTES, 3);
+    assert!(quorum.succeeds("fs cat /file --data a").await.as_bytes() == content);
+}
+
+#[tokio::test]
+async fn a_master_that_is_decommissioned_hands_over_its_chunks_and_its_vote_and_ends() {
+    let mut quorum = Quorum::new();
+    quorum.grow(&["a", "b"]).await;
+    quorum.fails("decommission a --data a", "the only master that votes").await;
+    quorum.put("large", 20_000).await;
+    quorum.grow(&["c"]).await;
+    quorum.settle(&["a", "b", "c"]).await;
+    quorum.grow(&["d"]).await;
+    quorum.succeeds("decommission a --data b").await;
+    assert!(quorum.running.remove("a").unwrap().wait().await.unwrap().success());
+    quorum.settle(&["b", "c", "d"]).await;
+    assert_eq!(quorum.rows("masters").await.len(), 3);
+    assert!(first_chunk(&quorum.path("d")).is_some());
 }

@@ -165,14 +165,15 @@ impl Holders {
         self.holder(node)?.put(id, content).await
     }
 
-    /// Tells whether a majority of a chunk's owners confirm it soon, which is as good as a put.
+    /// Tells whether a majority of a chunk's owners confirm it, which is as good as a put.
     pub(crate) async fn is_safe(&self, id: ChunkId) -> bool {
-        let owners = self.layout().placement.owners(id.key());
+        let (mut owners, doubted) = (self.layout().placement.owners(id.key()), self.doubts());
         let mut lacking = owners.len() / 2 + 1;
+        owners.retain(|owner| !doubted(owner));
         let ask = |node| self.which(node, vec![id], Proof::Read);
         let mut answers: FuturesUnordered<_> = owners.into_iter().map(ask).collect();
-        while lacking > 0
-            && let Some(Some(had)) = self.in_time(answers.next()).await
+        while (1..=answers.len()).contains(&lacking)
+            && let Some(had) = answers.next().await
         {
             lacking -= usize::from(had == [id]);
         }
