@@ -67,7 +67,7 @@ async fn forward_connections(
         connections.spawn(async move {
             let _ = (near.set_nodelay(true), far.set_nodelay(true));
             let mut near = InspectReader::new(near, |bytes| {
-                _ = sent.fetch_add(bytes.len(), Ordering::Relaxed)
+                _ = sent.fetch_add(bytes.len(), Ordering::Relaxed);
             });
             let mut copy = std::pin::pin!(copy_bidirectional(&mut near, &mut far));
             while is_cut.wait_for(|is_cut| !is_cut).await.is_ok() {
