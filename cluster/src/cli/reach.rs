@@ -159,6 +159,13 @@ fn master_beside<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a s
         Some(leader) => return Ok(Some(&leader.address)),
         None => {}
     }
+    if let [only] = masters(&known.members).collect::<Vec<_>>()[..]
+        && only.state == "alive"
+    {
+        let text =
+            "does not lead yet: it may wait for the nodes that have its files, as its log says";
+        return Err(CliError::new(format!("master {} {text}", only.name)));
+    }
     let state = |master: &MemberStatus| format!("{} is {}", master.name, master.state);
     let states: Vec<_> = masters(&known.members).map(state).collect();
     Err(CliError::new(format!(

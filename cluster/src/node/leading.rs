@@ -136,7 +136,8 @@ async fn follow(
                 led = Some(term);
             }
             Err(error) => {
-                tracing::warn!(error = %error, "this master cannot lead yet");
+                let cause = std::error::Error::source(&error).map(ToString::to_string);
+                tracing::warn!(error = %error, cause, "this master cannot lead yet");
                 context.clock.sleep(RETRY_INTERVAL).await;
             }
         }
