@@ -41,7 +41,7 @@ use crate::options::options;
 use crate::parse::FlinkTypePlanner;
 use crate::resolve::resolve_query;
 use crate::session::QueryContext;
-use crate::settings::{Overflow, RuntimeMode};
+use crate::settings::Overflow;
 use crate::stream::{Watermark, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
 
@@ -124,9 +124,7 @@ impl<'a> Binder<'a> {
         group_window::rewrite(&mut query)?;
         explicit::write_out(&mut query);
         casts::tell_apart(&mut query, self.context.functions);
-        if self.context.session.settings.runtime_mode() != RuntimeMode::Batch {
-            state_ttl::mark_tables(&mut query);
-        }
+        state_ttl::mark_tables(&mut query);
         let statement = Statement::Query(Box::new(query));
         let plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
         temporal::check(&plan)?;

@@ -25,7 +25,7 @@ use crate::error::{fail, unsupported};
 use crate::lower::{free_name, part_name, physical};
 use crate::rewrite::{self, batch_rules, correlated, guarded, leaves};
 use crate::settings::Settings;
-use crate::stream::{TemporalTable, Watermark, WindowTable, node_of};
+use crate::stream::{StateTtl, TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
 
 /// A query for DataFusion, and what it was made of.
@@ -53,14 +53,15 @@ impl BatchPlan {
     }
 }
 
-/// Takes away what is said of event time: nothing waits for it where all rows are there.
+/// Takes away watermarks and times to live: nothing waits or expires where all rows are there.
 ///
 /// # Errors
 /// None of its own.
-pub(super) fn without_watermarks(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
     let without = plan.rewrite_up(|node| {
-        Ok(match node_of::<Watermark>(&node) {
-            Some(watermark) => Transformed::yes(watermark.input.clone()),
+        let watermarked = node_of::<Watermark>(&node).map(|watermark| &watermark.input);
+        Ok(match watermarked.or_else(|| node_of::<StateTtl>(&node).map(|hint| &hint.input)) {
+            Some(input) => Transformed::yes(input.clone()),
             None => Transformed::no(node),
         })
     })?;

@@ -112,7 +112,7 @@ impl BoundInsert {
             Ok(insert)
         };
         let batch = || {
-            let bound = batch::without_watermarks(bound.clone()).map_err(place)?;
+            let bound = batch::without_time(bound.clone()).map_err(place)?;
             let plan = BatchPlan::of(assigned(bound, Engine::Batch)?, settings)
                 .map_err(|error| from_datafusion_in(&error, &*insert.source))?;
             Ok(made(Planned::Batch(plan)))

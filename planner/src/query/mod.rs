@@ -70,8 +70,8 @@ fn select(
         select_job(context, plan, query, share)
     };
     let batch = || {
-        let plan = batch::without_watermarks(bound.clone())
-            .and_then(|plan| typed(plan, Engine::Batch, context));
+        let plan =
+            batch::without_time(bound.clone()).and_then(|plan| typed(plan, Engine::Batch, context));
         BatchPlan::of(plan.map_err(place)?, &context.session.settings)
             .map_err(|error| from_datafusion_in(&error, query))
     };
