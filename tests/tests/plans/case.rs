@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::engine::{Changes, Emitted, plan, run};
 use super::interpret::{self, Row};
 use super::random::Random;
-use super::table::Table;
+use super::table::{LOOKUP, Table};
 use super::text::{Dialect, query};
 use super::tree::Node;
 use super::value::Value;
@@ -16,6 +16,8 @@ use super::{batch, generate};
 pub(crate) struct Case {
     pub(crate) tables: Vec<Table>,
     pub(crate) root: Node,
+    /// Whether the interpreter is checked against DataFusion.
+    pub(crate) asks_batch: bool,
 }
 
 /// What is wrong, and how.
@@ -38,9 +40,19 @@ pub(crate) enum Outcome {
 type Counts = BTreeMap<String, i64>;
 
 impl Case {
-    pub(crate) fn new(random: &mut Random) -> Self {
+    pub(crate) fn by_time(random: &mut Random) -> Self {
         let tables = Table::all(random);
-        Self { root: generate::query(random), tables }
+        Self { root: generate::query(random), tables, asks_batch: true }
+    }
+
+    pub(crate) fn of_updates(random: &mut Random) -> Self {
+        let mut tables = Table::all(random);
+        // Of tables that end, OVER is computed once, at the end.
+        for table in &mut tables[..LOOKUP] {
+            table.bounded = false;
+        }
+        // DataFusion by itself is wrong about constant conditions above totals, which are frequent here.
+        Self { root: generate::query_of_updates(random), tables, asks_batch: false }
     }
 
     pub(crate) fn script(&self) -> String {
@@ -86,7 +98,7 @@ impl Case {
     }
 
     fn check_batch(&self, rows: &[Row]) -> Result<(), Difference> {
-        if !batch::is_plain(&self.root) {
+        if !self.asks_batch || !batch::is_plain(&self.root) {
             return Ok(());
         }
         let answer = match batch::answer(&self.root, &self.tables) {
@@ -124,7 +136,7 @@ fn compare(what: &str, expected: &[Row], found: &Changes) -> Result<(), Differen
     }
     is.retain(|_, count| *count != 0);
     let count = |counts: &Counts, row: &String| counts.get(row).copied().unwrap_or(0);
-    let missing = must.keys().any(|row| count(&is, row) < count(&must, row));
+    let missing = must.keys().chain(is.keys()).any(|row| count(&is, row) < count(&must, row));
     let surplus = is.keys().any(|row| count(&is, row) > count(&may, row));
     if !missing && !surplus {
         return Ok(());

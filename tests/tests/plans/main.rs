@@ -26,7 +26,6 @@ use self::case::{Case, Difference, Outcome};
 use self::random::Random;
 
 const SEED: u64 = 20_240_101;
-const CASES: u64 = 1000;
 const THREADS: u64 = 2;
 /// Differences of one kind that are made small.
 const SHRUNK: usize = 20;
@@ -46,15 +45,10 @@ fn variable(name: &str, otherwise: u64) -> u64 {
     value.map_or(otherwise, |value| value.parse().expect("a whole number"))
 }
 
-/// Makes the case of a seed.
-fn case_of(seed: u64) -> Case {
-    Case::new(&mut Random::new(seed.wrapping_mul(0x1000_0001)))
-}
-
-fn check(seeds: impl Iterator<Item = u64>) -> Found {
+fn check(seeds: impl Iterator<Item = u64>, make: fn(&mut Random) -> Case) -> Found {
     let mut found = Found::default();
     for seed in seeds {
-        let case = case_of(seed);
+        let case = make(&mut Random::new(seed.wrapping_mul(0x1000_0001)));
         found.count += 1;
         match case.check() {
             Ok(Outcome::Right) => {}
@@ -100,12 +94,21 @@ fn on_thread<T: Send + 'static>(
 
 #[test]
 fn random_queries_answer_as_they_have_to() {
+    check_all(Case::by_time, 1000);
+}
+
+#[test]
+fn random_queries_of_updates_answer_as_they_have_to() {
+    check_all(Case::of_updates, 400);
+}
+
+fn check_all(make: fn(&mut Random) -> Case, cases: u64) {
     let seed = variable("RAINSTORM_PLANS_SEED", SEED);
-    let cases = variable("RAINSTORM_PLANS_CASES", CASES);
+    let cases = variable("RAINSTORM_PLANS_CASES", cases);
     println!("seed {seed}, {cases} cases");
     let threads = (0..THREADS).map(|thread| {
         let seeds = (seed..seed + cases).filter(move |seed| seed % THREADS == thread);
-        on_thread(move || check(seeds))
+        on_thread(move || check(seeds, make))
     });
     let mut all = Found::default();
     for thread in threads.collect::<Vec<_>>() {

@@ -101,6 +101,8 @@ impl Node {
             Op::Join(join) => vec![&mut join.left, &mut join.right],
             Op::Semi(semi) => vec![&mut semi.left, &mut semi.right],
             Op::Union(left, right) => vec![left, right],
+            Op::Set(set) => vec![&mut set.left, &mut set.right],
+            Op::Over(over) => vec![&mut over.input],
         }
     }
 }

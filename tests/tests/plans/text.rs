@@ -2,7 +2,8 @@
 
 use super::table::Table;
 use super::tree::{
-    Aggregate, Bound, Call, Cut, Function, Interval, Join, JoinKind, Node, Op, Semi,
+    Aggregate, Bound, Call, Cut, Function, Interval, Join, JoinKind, Node, Op, Over, OverCall,
+    Semi, Set,
 };
 
 /// For whom the text is.
@@ -85,16 +86,42 @@ impl Text<'_> {
             Op::Aggregate(aggregate) => self.aggregate(node, aggregate),
             Op::Join(join) => self.join(node, join),
             Op::Semi(semi) => self.semi(node, semi),
-            Op::Union(left, right) => {
-                let left_names = head(node, (0..node.columns.len()).map(|index| name(left, index)));
-                let right_names = (0..node.columns.len()).map(|index| name(right, index));
-                let right_names = right_names.collect::<Vec<_>>().join(", ");
-                let (left, right) = (self.relation(left), self.relation(right));
-                format!(
-                    "SELECT {left_names} FROM {left} UNION ALL SELECT {right_names} FROM {right}"
-                )
+            Op::Union(left, right) => self.set(node, left, "UNION ALL", right),
+            Op::Set(Set { left, right, is_except, all }) => {
+                let operator = if *is_except { "EXCEPT" } else { "INTERSECT" };
+                let quantifier = if *all { " ALL" } else { "" };
+                self.set(node, left, &format!("{operator}{quantifier}"), right)
             }
+            Op::Over(over) => self.over(node, over),
         }
+    }
+
+    fn set(&mut self, node: &Node, left: &Node, operator: &str, right: &Node) -> String {
+        let left_names = head(node, names(left));
+        let right_names = names(right).collect::<Vec<_>>().join(", ");
+        let (left, right) = (self.relation(left), self.relation(right));
+        format!("SELECT {left_names} FROM {left} {operator} SELECT {right_names} FROM {right}")
+    }
+
+    fn over(&mut self, node: &Node, over: &Over) -> String {
+        let Over { input, keys, order_by, call, at_most } = over;
+        let keys = clause("PARTITION BY", keys.iter().map(|key| name(input, *key)), ", ");
+        let order_by = order_by.iter().map(|(column, descending)| {
+            name(input, *column) + if *descending { " DESC NULLS LAST" } else { " NULLS FIRST" }
+        });
+        let window = keys + &clause("ORDER BY", order_by, ", ");
+        let call = match call {
+            OverCall::Number => format!("ROW_NUMBER() OVER ({window})"),
+            OverCall::Rank => format!("RANK() OVER ({window})"),
+            OverCall::DenseRank => format!("DENSE_RANK() OVER ({window})"),
+            OverCall::Range(call) => format!("{} OVER ({window})", call_text(call, input)),
+            OverCall::Rows(call, back) => {
+                format!("{} OVER ({window} ROWS {back} PRECEDING)", call_text(call, input))
+            }
+        };
+        let qualify = at_most.map(|most| format!(" QUALIFY {call} <= {most}")).unwrap_or_default();
+        let head = head(node, names(input).chain([call]));
+        format!("SELECT {head} FROM {}{qualify}", self.relation(input))
     }
 
     fn aggregate(&mut self, node: &Node, aggregate: &Aggregate) -> String {
@@ -133,7 +160,7 @@ impl Text<'_> {
         match bound {
             Bound::Window(pairs) => on.extend(pairs.iter().map(equal)),
             Bound::Interval(interval) => on.push(within(interval, left, right)),
-            Bound::Lookup(_) => {}
+            Bound::Lookup(_) | Bound::None => {}
         }
         on.extend(condition.as_ref().map(|condition| condition.sql(&of_both)));
         let kind = match kind {
@@ -157,7 +184,7 @@ impl Text<'_> {
         let Semi { left, right, window, on, is_in, negated, items } = semi;
         let head = head(node, items.iter().map(|item| name(left, *item)));
         let same = |(l, r): &(usize, usize)| format!("{} = {}", name(right, *r), name(left, *l));
-        let mut conditions = window.iter().map(same).collect::<Vec<_>>();
+        let mut conditions = window.iter().flatten().map(same).collect::<Vec<_>>();
         let not = if *negated { "NOT " } else { "" };
         let (left_text, right_text) = (self.relation(left), self.relation(right));
         let (before, item) = if *is_in {
@@ -166,16 +193,25 @@ impl Text<'_> {
             conditions.push(same(on));
             (format!("{not}EXISTS"), "1".to_owned())
         };
-        let conditions = conditions.join(" AND ");
+        let conditions = clause("WHERE", conditions.into_iter(), " AND ");
         format!(
-            "SELECT {head} FROM {left_text} WHERE {before} (SELECT {item} FROM {right_text} \
-             WHERE {conditions})"
+            "SELECT {head} FROM {left_text} WHERE {before} (SELECT {item} FROM {right_text}{conditions})"
         )
     }
 }
 
 fn name(node: &Node, column: usize) -> String {
     format!("{}.{}", node.alias, node.columns[column].name)
+}
+
+fn names(node: &Node) -> impl Iterator<Item = String> {
+    (0..node.columns.len()).map(|column| name(node, column))
+}
+
+/// Writes a clause after a space, or nothing where it has no items.
+fn clause(keyword: &str, items: impl Iterator<Item = String>, separator: &str) -> String {
+    let items = items.collect::<Vec<_>>().join(separator);
+    if items.is_empty() { items } else { format!(" {keyword} {items}") }
 }
 
 fn head(node: &Node, items: impl Iterator<Item = String>) -> String {

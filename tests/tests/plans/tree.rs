@@ -98,6 +98,7 @@ pub(crate) enum Bound {
     Interval(Interval),
     /// The right side is the bounded table; this column of the left is PROCTIME().
     Lookup(usize),
+    None,
 }
 
 #[derive(Debug, Clone)]
@@ -121,6 +122,8 @@ pub(crate) enum Op {
     Join(Join),
     Semi(Semi),
     Union(Box<Node>, Box<Node>),
+    Set(Set),
+    Over(Over),
 }
 
 #[derive(Debug, Clone)]
@@ -145,16 +148,48 @@ pub(crate) struct Join {
     pub(crate) items: Vec<usize>,
 }
 
-/// `[NOT] EXISTS` or `[NOT] IN` within the window of both sides.
+/// `[NOT] EXISTS` or `[NOT] IN`, perhaps within the window of both sides.
 #[derive(Debug, Clone)]
 pub(crate) struct Semi {
     pub(crate) left: Box<Node>,
     pub(crate) right: Box<Node>,
-    pub(crate) window: [(usize, usize); 2],
+    pub(crate) window: Option<[(usize, usize); 2]>,
     pub(crate) on: (usize, usize),
     pub(crate) is_in: bool,
     pub(crate) negated: bool,
     pub(crate) items: Vec<usize>,
+}
+
+/// `INTERSECT [ALL]` or `EXCEPT [ALL]`.
+#[derive(Debug, Clone)]
+pub(crate) struct Set {
+    pub(crate) left: Box<Node>,
+    pub(crate) right: Box<Node>,
+    pub(crate) is_except: bool,
+    pub(crate) all: bool,
+}
+
+/// The columns of the input, and a function OVER the rows of each key.
+#[derive(Debug, Clone)]
+pub(crate) struct Over {
+    pub(crate) input: Box<Node>,
+    pub(crate) keys: Vec<usize>,
+    /// Columns, and whether they descend; NULL is least.
+    pub(crate) order_by: Vec<(usize, bool)>,
+    pub(crate) call: OverCall,
+    /// A bound on the function's value: of a rank, this is Top-N.
+    pub(crate) at_most: Option<i64>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum OverCall {
+    Number,
+    Rank,
+    DenseRank,
+    /// Of all rows up to the last peer.
+    Range(Call),
+    /// Of the row and so many before it.
+    Rows(Call, usize),
 }
 
 impl Node {
@@ -168,6 +203,8 @@ impl Node {
             Op::Join(join) => vec![&join.left, &join.right],
             Op::Semi(semi) => vec![&semi.left, &semi.right],
             Op::Union(left, right) => vec![left, right],
+            Op::Set(set) => vec![&set.left, &set.right],
+            Op::Over(over) => vec![&over.input],
         }
     }
 
@@ -208,6 +245,7 @@ pub(crate) fn parts(node: &Node) -> BTreeSet<String> {
             Bound::Window(_) => format!("{kind:?} window join"),
             Bound::Interval(_) => format!("{kind:?} interval join"),
             Bound::Lookup(_) => format!("{kind:?} lookup join"),
+            Bound::None => format!("{kind:?} join"),
         },
         Op::Semi(Semi { is_in, negated, .. }) => {
             format!(
@@ -217,6 +255,8 @@ pub(crate) fn parts(node: &Node) -> BTreeSet<String> {
             )
         }
         Op::Union(..) => "UNION ALL".to_owned(),
+        Op::Set(_) => "INTERSECT or EXCEPT".to_owned(),
+        Op::Over(_) => "OVER".to_owned(),
     };
     let mut all = node.inputs().into_iter().flat_map(parts).collect::<BTreeSet<_>>();
     if !own.is_empty() {

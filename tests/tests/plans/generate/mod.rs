@@ -2,6 +2,7 @@
 
 mod expression;
 mod joins;
+mod updated;
 mod windowed;
 
 use super::expression::Expr;
@@ -16,11 +17,17 @@ pub(crate) struct Generator<'a> {
     named: usize,
 }
 
-/// Makes a query.
+/// Makes a query that goes by time.
 pub(crate) fn query(random: &mut Random) -> Node {
     let mut generator = Generator { random, named: 0 };
     let root = generator.root();
     finished(root, &mut generator.named)
+}
+
+/// Makes a query of joins without a bound, subqueries, set operations, Top-N and OVER.
+pub(crate) fn query_of_updates(random: &mut Random) -> Node {
+    let depth = 1 + random.below(3);
+    Generator { random, named: 0 }.updated(depth)
 }
 
 /// Makes sure that a query is a SELECT of columns that have a value of their own.

@@ -185,6 +185,9 @@ impl Generator<'_> {
         let columns = items.iter().map(|item| self.renamed(&left.columns[*item])).collect();
         let (left, right) = (Box::new(left), Box::new(right));
         let (is_in, negated) = (self.random.percent(50), self.random.percent(50));
-        self.node(Op::Semi(Semi { left, right, window, on, is_in, negated, items }), columns)
+        self.node(
+            Op::Semi(Semi { left, right, window: Some(window), on, is_in, negated, items }),
+            columns,
+        )
     }
 }

@@ -5,9 +5,9 @@ use crate::tree::{Aggregate, Call, Function, Node};
 use crate::value::Value;
 
 /// Rows of equal keys.
-struct Group {
+pub(super) struct Group {
     keys: Vec<Value>,
-    rows: Vec<Row>,
+    pub(super) rows: Vec<Row>,
 }
 
 impl Interpreter<'_> {
@@ -63,7 +63,7 @@ impl Interpreter<'_> {
         may.then_some(Row { values, arrival_ms: None, due: must })
     }
 
-    fn groups(&self, input: &Node, keys: &[usize], rows: Vec<Row>) -> Vec<Group> {
+    pub(super) fn groups(&self, input: &Node, keys: &[usize], rows: Vec<Row>) -> Vec<Group> {
         let rows = match input.window_among(keys) {
             Some((window, _, end)) => self.in_open_windows(rows, &[input], window, end),
             None => rows,
@@ -86,7 +86,7 @@ impl Interpreter<'_> {
     }
 }
 
-fn result(call: &Call, rows: &[Row]) -> Value {
+pub(super) fn result(call: &Call, rows: &[Row]) -> Value {
     let counted = rows.iter().filter(|row| {
         call.filter.as_ref().is_none_or(|filter| filter.truth(&row.values) == Some(true))
     });

@@ -44,6 +44,7 @@ impl Interpreter<'_> {
         let inputs = [&*join.left, &*join.right];
         match &join.bound {
             Bound::Lookup(_) => (left, right),
+            Bound::None => (self.settled(&join.left), self.settled(&join.right)),
             Bound::Window(pairs) => self.in_window(&inputs, left, right, pairs[1]),
             Bound::Interval(interval) => {
                 let marks = |before| self.marks_of(&inputs, before);
@@ -83,7 +84,7 @@ impl Interpreter<'_> {
     ) -> Option<Row> {
         let inputs = [&*join.left, &*join.right];
         match &join.bound {
-            Bound::Lookup(_) => Some(Row { values, ..*kept }),
+            Bound::Lookup(_) | Bound::None => Some(Row { values, ..*kept }),
             Bound::Window([_, ends]) => {
                 let end = kept.values[if side == 0 { ends.0 } else { ends.1 }].ms();
                 let (window, ..) = join.left.window()?;
@@ -107,7 +108,12 @@ impl Interpreter<'_> {
 
     pub(super) fn semi(&self, semi: &Semi) -> Vec<Row> {
         let inputs = [&*semi.left, &*semi.right];
-        let [starts, ends] = semi.window;
+        let items = |l: &Row| semi.items.iter().map(|item| l.values[*item].clone()).collect();
+        let Some([starts, ends]) = semi.window else {
+            let [left, right] = inputs.map(|input| self.settled(input));
+            let passed = left.iter().filter(|l| passes(semi, l, right.iter()));
+            return passed.map(|l| Row { values: items(l), ..*l }).collect();
+        };
         let (left, right) = (self.rows(&semi.left), self.rows(&semi.right));
         let (left, right) = self.in_window(&inputs, left, right, ends);
         let Some((window, ..)) = semi.left.window() else { return Vec::new() };
@@ -115,23 +121,26 @@ impl Interpreter<'_> {
         for l in left {
             let same = |(a, b): (usize, usize), r: &Row| equal(&l.values[a], &r.values[b]);
             let of_window = right.iter().filter(|r| same(starts, r) && same(ends, r));
-            let mut others = of_window.map(|r| &r.values[semi.on.1]);
-            let value = &l.values[semi.on.0];
-            let truth = if semi.is_in {
-                is_in(value, others)
-            } else {
-                Some(others.any(|other| equal(value, other)))
-            };
             let (may, must) = self.fired(&inputs, window, l.values[ends.0].ms());
             // What is decided by NULL, or because there are no others, need not wait.
-            let alone = (value.is_null() && !semi.is_in) || right.is_empty();
-            if truth == Some(!semi.negated) && (may || alone) {
-                let values = semi.items.iter().map(|item| l.values[*item].clone()).collect();
-                out.push(Row { values, arrival_ms: None, due: must });
+            let alone = (l.values[semi.on.0].is_null() && !semi.is_in) || right.is_empty();
+            if passes(semi, &l, of_window) && (may || alone) {
+                out.push(Row { values: items(&l), arrival_ms: None, due: must });
             }
         }
         out
     }
+}
+
+fn passes<'a>(semi: &Semi, l: &'a Row, right: impl Iterator<Item = &'a Row>) -> bool {
+    let mut others = right.map(|r| &r.values[semi.on.1]);
+    let value = &l.values[semi.on.0];
+    let truth = if semi.is_in {
+        is_in(value, others)
+    } else {
+        Some(others.any(|other| equal(value, other)))
+    };
+    truth == Some(!semi.negated)
 }
 
 fn equal(a: &Value, b: &Value) -> bool {
@@ -143,7 +152,7 @@ fn matches(join: &Join, l: &Row, r: &Row) -> bool {
     let bound = match &join.bound {
         Bound::Window(pairs) => pairs.iter().all(same),
         Bound::Interval(interval) => within(interval, l, r),
-        Bound::Lookup(_) => true,
+        Bound::Lookup(_) | Bound::None => true,
     };
     bound && join.on.iter().all(same) && {
         let both = l.values.iter().chain(&r.values).cloned().collect::<Vec<_>>();

@@ -6,6 +6,7 @@
 mod aggregate;
 mod join;
 mod late;
+mod updated;
 
 use std::cell::Cell;
 
@@ -69,6 +70,8 @@ impl Interpreter<'_> {
             Op::Distinct { input, items } => self.distinct(input, items),
             Op::Join(join) => self.join(join),
             Op::Semi(semi) => self.semi(semi),
+            Op::Set(set) => self.set(set),
+            Op::Over(over) => self.over(over),
             Op::Union(left, right) => {
                 let mut rows = self.rows(left);
                 rows.extend(self.rows(right));

@@ -1,0 +1,95 @@
+//! Queries without a bound on time, whose rows are taken back.
+
+use super::Generator;
+use crate::expression::Expr;
+use crate::tree::{Bound, Function, Join, JoinKind, Node, Op, Over, OverCall, Role, Semi, Set};
+use crate::value::Type;
+
+impl Generator<'_> {
+    /// Makes rows of a number, a text and perhaps more, none of which is a time.
+    pub(super) fn updated(&mut self, depth: usize) -> Node {
+        let Some(below) = depth.checked_sub(1) else {
+            let rows = if self.random.percent(15) { self.anything() } else { self.scan() };
+            return self.exact(rows, &[Type::Int, Type::Text, Type::Int]);
+        };
+        let input = self.updated(below);
+        let other_depth = self.random.below(depth);
+        let other = self.updated(other_depth);
+        let rows = match self.random.below(12) {
+            0..3 => self.unbounded_join(input, other),
+            3..5 => self.unbounded_semi(input, other),
+            5 => self.set(input, other),
+            6..9 => return self.over(input),
+            9 => self.select(input),
+            _ => self.aggregate(input),
+        };
+        self.exact(rows, &[Type::Int, Type::Text, Type::Int])
+    }
+
+    /// Selects columns of these types, and computes those that are not there.
+    fn exact(&mut self, input: Node, types: &[Type]) -> Node {
+        let items = types.iter().map(|of| {
+            let columns = input.columns.iter().enumerate();
+            let fitting = columns.filter(|(_, it)| it.of == *of && it.role == Role::Plain);
+            match &fitting.map(|(index, _)| index).collect::<Vec<_>>()[..] {
+                [] => self.expression(&input.columns, *of, 1),
+                fitting => Expr::Column(*self.random.pick(fitting)),
+            }
+        });
+        let items = items.collect();
+        let columns = types.iter().map(|of| self.new_column(*of)).collect();
+        self.node(Op::Select { input: Box::new(input), items, filter: None }, columns)
+    }
+
+    fn unbounded_join(&mut self, left: Node, right: Node) -> Node {
+        let Some(on) = self.equal_columns(&left, &right) else { return left };
+        let kinds = [JoinKind::Inner, JoinKind::Left, JoinKind::Right, JoinKind::Full];
+        let kind = *self.random.pick(&kinds);
+        let condition = self.join_condition(&left, &right, 35);
+        let (items, columns) = self.joined_columns(&left, &right, kind);
+        let (left, right) = (Box::new(left), Box::new(right));
+        let join = Join { kind, left, right, bound: Bound::None, on: vec![on], condition, items };
+        self.node(Op::Join(join), columns)
+    }
+
+    fn unbounded_semi(&mut self, left: Node, right: Node) -> Node {
+        let Some(on) = self.equal_columns(&left, &right) else { return left };
+        let (is_in, negated) = (self.random.percent(50), self.random.percent(50));
+        let columns = left.columns.iter().map(|column| self.renamed(column)).collect();
+        let items = (0..left.columns.len()).collect();
+        let (left, right) = (Box::new(left), Box::new(right));
+        self.node(Op::Semi(Semi { left, right, window: None, on, is_in, negated, items }), columns)
+    }
+
+    fn set(&mut self, left: Node, right: Node) -> Node {
+        let types = &[Type::Int, Type::Text][..=self.random.below(2)];
+        let (left, right) = (Box::new(self.exact(left, types)), Box::new(self.exact(right, types)));
+        let columns = types.iter().map(|of| self.new_column(*of)).collect();
+        let (is_except, all) = (self.random.percent(50), self.random.percent(50));
+        self.node(Op::Set(Set { left, right, is_except, all }), columns)
+    }
+
+    fn over(&mut self, input: Node) -> Node {
+        let count = input.columns.len();
+        let aggregate = self.call(&input).filter(|call| {
+            input.columns[call.column].of == Type::Int && call.function != Function::Average
+        });
+        let call = match aggregate.filter(|_| self.random.percent(60)) {
+            Some(call) if self.random.percent(50) => OverCall::Range(call),
+            Some(call) => OverCall::Rows(call, self.random.below(4)),
+            None => {
+                self.random.pick(&[OverCall::Number, OverCall::Rank, OverCall::DenseRank]).clone()
+            }
+        };
+        // Where the order of peers counts, only equal rows are peers.
+        let sorted = if matches!(call, OverCall::Number | OverCall::Rows(..)) { count } else { 1 };
+        let first = self.random.below(count);
+        let order_by = (first..first + sorted).map(|at| (at % count, self.random.percent(50)));
+        let order_by = order_by.collect();
+        let keys = (0..count).filter(|_| self.random.percent(25)).collect();
+        let at_most = self.random.percent(60).then(|| self.random.between(1, 3));
+        let mut columns = input.columns.iter().map(|it| self.renamed(it)).collect::<Vec<_>>();
+        columns.push(self.new_column(Type::Int));
+        self.node(Op::Over(Over { input: Box::new(input), keys, order_by, call, at_most }), columns)
+    }
+}
