@@ -24,5 +24,5 @@ JOIN departures AS back
   AND back.destination = there.origin
   AND back.departed_at BETWEEN there.departed_at AND there.departed_at + INTERVAL '6' HOUR
 WHERE there.delay_minutes > 30 AND back.delay_minutes > 30
-ORDER BY delay DESC, there.departed_at
+ORDER BY delay DESC, there.departed_at, there.origin
 LIMIT 10;
