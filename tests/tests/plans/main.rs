@@ -102,6 +102,7 @@ fn random_queries_of_updates_answer_as_they_have_to() {
     check_all(Case::of_updates, 400);
 }
 
+#[expect(clippy::print_stdout, reason = "a test tells its seed")]
 fn check_all(make: fn(&mut Random) -> Case, cases: u64) {
     let seed = variable("RAINSTORM_PLANS_SEED", SEED);
     let cases = variable("RAINSTORM_PLANS_CASES", cases);
