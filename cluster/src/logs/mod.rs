@@ -6,7 +6,7 @@
 //! - [`writer`]: puts them into the node's log on its disk, the [`journal`]
 //! - [`record`], [`block`], [`segment`]: one line, some thousand of them, and a file of these
 //! - [`archive`]: the logs of all nodes in the cluster's files
-//! - [`query`], [`pattern`], [`grams`]: what is looked for, and what leaves out blocks without it
+//! - [`query`], [`pattern`]: what is looked for; [`grams`], [`sieve`]: what leaves out blocks and lines without it
 //! - [`search`]: finds it, in order
 
 mod archive;
@@ -25,6 +25,7 @@ mod queue;
 mod record;
 mod search;
 mod segment;
+mod sieve;
 mod stamp;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use memchr::memchr;
+use memchr::memrchr;
 use regex_automata::meta::Regex;
 use regex_automata::{Input, meta};
 use regex_syntax::ParserBuilder;
@@ -10,12 +10,14 @@ use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Lo
 
 use super::block::END;
 use super::grams::Grams;
+use super::sieve::{Held, Sieve, line_after};
 
 /// A regular expression that is looked for in lines. It means the same as if each line were all that there
 /// is, and it is never found across two of them, so that a block's text need not be cut into lines first.
 #[derive(Debug, Clone)]
 pub(crate) struct Pattern {
     regex: Regex,
+    sieve: Option<Sieve>,
     needs: Needs,
 }
 
@@ -65,22 +67,23 @@ impl Pattern {
             let what = error.size_limit().map_or_else(|| error.to_string(), too_large);
             BadPattern { what, at: None }
         })?;
-        Ok(Self { regex, needs: Needs::of(&in_line) })
+        let sieve = if regex.is_accelerated() { None } else { Sieve::of(&in_line) };
+        Ok(Self { regex, sieve, needs: Needs::of(&in_line) })
     }
 
-    /// Finds the lines of a block's text that have it.
-    pub(super) fn places<'a>(&'a self, text: &'a [u8]) -> Places<'a> {
-        Places { pattern: self, text, next: self.find(text, 0) }
-    }
-
-    /// Counts the lines of a block's text that have it.
-    pub(super) fn count(&self, text: &[u8]) -> u64 {
-        let (mut count, mut from) = (0, 0);
-        while let Some(at) = self.find(text, from) {
-            count += 1;
-            from = memchr(END, &text[at..]).map_or(text.len(), |length| at + length + 1);
-        }
-        count
+    /// Finds the lines of a block's text that have it, and returns the places of their ends.
+    pub(super) fn ends(&self, text: &[u8]) -> Vec<usize> {
+        let Some(sieve) = &self.sieve else {
+            let next = |from| self.find(text, from).map(|at| line_after(text, at) - 1);
+            return std::iter::successors(next(0), |end| next(end + 1)).collect();
+        };
+        let is_found = |Held { end, is_sure }: &Held| {
+            *is_sure || {
+                let start = memrchr(END, &text[..*end]).map_or(0, |before| before + 1);
+                self.regex.is_match(&text[start..*end])
+            }
+        };
+        sieve.sift(text).into_iter().filter(is_found).map(|held| held.end).collect()
     }
 
     /// Returns the end of the first match that does not begin before a place. It tells the line as well as the start,
@@ -94,31 +97,6 @@ impl Pattern {
     /// Tells whether a block may have it.
     pub(super) fn may_be_in(&self, grams: &Grams) -> bool {
         self.needs.are_in(grams)
-    }
-}
-
-/// Where a pattern is found in a block's text.
-#[derive(Debug)]
-pub(super) struct Places<'a> {
-    pattern: &'a Pattern,
-    text: &'a [u8],
-    /// The first match in the lines that have not been asked about.
-    next: Option<usize>,
-}
-
-impl Places<'_> {
-    /// Tells whether no further line has it.
-    pub(super) fn is_empty(&self) -> bool {
-        self.next.is_none()
-    }
-
-    /// Tells whether the next line has it, which ends before this place.
-    pub(super) fn is_in_line(&mut self, end: usize) -> bool {
-        let is_found = self.next.is_some_and(|next| next < end);
-        if is_found {
-            self.next = self.pattern.find(self.text, end);
-        }
-        is_found
     }
 }
 
@@ -278,5 +256,20 @@ mod tests {
         // The sign of Kelvin is a k, too, where case does not matter.
         let kelvin = Pattern::new("checking", true).unwrap();
         assert!(kelvin.may_be_in(&Grams::of("chec\u{212a}ing".as_bytes())));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_sieve_finds_what_the_expression_does(
+            pattern in r"((\[ab]|\\w|\\d|\\s|\.|a|é|\[\^a])[*+?]?|\^|\$|\\b|\||\\B){0,5}",
+            text in "([ab1 \n]{0,6}é?[ab]?\0){0,30}",
+        ) {
+            let mut parser = ParserBuilder::new();
+            let parsed = parser.multi_line(true).line_terminator(END).build().parse(&pattern);
+            let sieve = Sieve::of(&within_line(&parsed.unwrap())).unwrap();
+            let plain = Pattern { sieve: None, ..Pattern::new(&pattern, false).unwrap() };
+            let sifting = Pattern { sieve: Some(sieve), ..plain.clone() };
+            proptest::prop_assert_eq!(sifting.ends(text.as_bytes()), plain.ends(text.as_bytes()));
+        }
     }
 }

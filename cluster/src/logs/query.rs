@@ -89,20 +89,18 @@ impl Query {
         self.selection.may_take(stats, grams) && grams.is_none_or(has_pattern)
     }
 
-    /// Tells whether a block has no matches, as far as that can be found out without looking at its lines.
-    pub(super) fn finds_nothing(&self, block: &Block) -> bool {
-        let needed = self.pattern.as_ref().filter(|_| !self.is_inverted);
-        needed.is_some_and(|pattern| pattern.places(block.text()).is_empty())
-    }
-
-    /// Returns the lines of a block that are selected, and whether each matches.
+    /// Returns the lines of a block that are selected, and whether each matches. None, where it is known without
+    /// looking at them that none is shown.
     pub(super) fn lines<'a>(&'a self, block: &'a Block) -> impl Iterator<Item = (Line<'a>, bool)> {
         let takes_all = self.selection.takes_all(&block.stats);
-        let mut places = self.pattern.as_ref().map(|pattern| pattern.places(block.text()));
-        let mut end = 0;
-        let lines = block.lines().map(move |line| {
-            end += line.text.len() + 1;
-            let is_found = places.as_mut().is_none_or(|places| places.is_in_line(end));
+        let ends = self.pattern.as_ref().map(|pattern| pattern.ends(block.text()));
+        let is_futile =
+            ends.as_ref().is_some_and(Vec::is_empty) && !self.is_inverted && !self.has_context();
+        let (mut ends, mut next) = (ends.map(|ends| ends.into_iter().peekable()), 0);
+        let lines = block.lines().take_while(move |_| !is_futile).map(move |line| {
+            next += line.text.len() + 1;
+            let is_found =
+                ends.as_mut().is_none_or(|ends| ends.next_if(|end| *end < next).is_some());
             (line, is_found != self.is_inverted)
         });
         lines.filter(move |(line, _)| takes_all || self.selection.takes(line))
@@ -114,7 +112,8 @@ impl Query {
             return self.lines(block).filter(|(_, is_match)| *is_match).count() as u64;
         }
         let all = block.stats.count;
-        let found = self.pattern.as_ref().map_or(all, |pattern| pattern.count(block.text()));
+        let found =
+            self.pattern.as_ref().map_or(all, |pattern| pattern.ends(block.text()).len() as u64);
         if self.is_inverted { all - found } else { found }
     }
 }

@@ -289,12 +289,10 @@ impl Search {
     fn look_at(&mut self, block: &Block, found: &mut Vec<Found>) {
         let query = Arc::clone(&self.query);
         if !query.has_context() {
-            if !query.finds_nothing(block) {
-                let lines = query.lines(block).filter(|(line, is_match)| {
-                    *is_match && line.number >= self.next && line.number >= self.from
-                });
-                found.extend(lines.map(|(line, _)| Found::new(block, line, true, true)));
-            }
+            let lines = query.lines(block).filter(|(line, is_match)| {
+                *is_match && line.number >= self.next && line.number >= self.from
+            });
+            found.extend(lines.map(|(line, _)| Found::new(block, line, true, true)));
             return;
         }
         for (line, is_match) in query.lines(block).filter(|(line, _)| line.number >= self.next) {
