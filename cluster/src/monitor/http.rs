@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONNECTION, CONTENT_TYPE, HeaderName};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use object_store::ObjectStoreExt as _;
@@ -40,6 +40,23 @@ pub(crate) async fn serve(monitor: Monitor, listener: TcpListener) {
     let server = Server::builder().accept_http1(true).add_routes(routes(monitor));
     if let Err(error) = server.serve_with_incoming(incoming(listener)).await {
         tracing::error!(%error, "metrics are not served any more");
+    }
+}
+
+/// Says that a node lives and is not ready, until this is dropped: it may look for its cluster for any time.
+pub(crate) async fn serve_joining(listener: &TcpListener) {
+    // The next question may be for the node that has joined.
+    const ONCE: [(HeaderName, &str); 1] = [(CONNECTION, "close")];
+    let routes =
+        axum::Router::new().route("/healthz", get(async || (ONCE, "ok\n"))).fallback(async || {
+            (StatusCode::SERVICE_UNAVAILABLE, ONCE, "the node is looking for its cluster\n")
+        });
+    let connections = futures::stream::poll_fn(|context| {
+        listener.poll_accept(context).map_ok(|(socket, _)| socket).map(Some)
+    });
+    let server = Server::builder().accept_http1(true).add_routes(routes.into());
+    if let Err(error) = server.serve_with_incoming(connections).await {
+        tracing::warn!(%error, "health is not served until this node has joined");
     }
 }
 

@@ -180,8 +180,8 @@ impl Node {
         let identity = data.identity();
         let caller = Caller::new(&name, identity.cluster_id, config.key.clone());
         let known = identity.cluster_id.filter(|_| belongs);
-        let Contact { cluster_id, master: first } =
-            contact(known, &address, &config, (identity, &caller, &clock)).await?;
+        let look = Box::pin(contact(known, &address, &config, (identity, &caller, &clock)));
+        let Contact { cluster_id, master: first } = listeners.while_joining(look).await?;
         caller.join(cluster_id);
         let own = context::member(&name, &address, identity, &config);
         let gossip = Gossip::new(own, cluster_id, socket, caller.clone(), Arc::clone(&clock));

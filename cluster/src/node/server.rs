@@ -42,6 +42,20 @@ impl Listeners {
         Ok((Self { services, metrics }, socket))
     }
 
+    /// Answers questions about the node's health while it looks for its cluster.
+    pub(super) async fn while_joining<T>(&self, look: impl Future<Output = T>) -> T {
+        let serve = async {
+            if let Some(listener) = &self.metrics {
+                http::serve_joining(listener).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+        found = look => found,
+        never = serve => never,
+        }
+    }
+
     /// Returns where others find the node.
     pub(super) fn address(&self, config: &Config) -> Result<String, Error> {
         let address = self.services.local_addr().map_err(|error| failed(config.listen, error))?;
