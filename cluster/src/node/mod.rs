@@ -121,7 +121,7 @@ pub enum StartError {
         "this master has lost its log: name another master with --join, or see `rainstorm masters restore`"
     )]
     LogLost(#[source] fs::FsError),
-    /// The directory of one of several masters is not where it was written. Somebody has to say whether it is the
+    /// The directory of a master is not where it was written. Somebody has to say whether it is the
     /// newest.
     #[error(
         "data directory {0} is a copy, and a master must not forget what it has promised. If it was moved here as it \

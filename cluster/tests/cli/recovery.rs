@@ -177,15 +177,7 @@ async fn a_copy_of_a_voter_does_not_vote_until_somebody_says_that_it_is_the_newe
     quorum.start("a").await;
     quorum.fails("fs ls --data a", "no majority of the 3 masters; missing: b at 127.0.0.1:").await;
     fs::rename(quorum.path("c"), quorum.path("old")).unwrap();
-    assert!(
-        Command::new("cp")
-            .arg("-a")
-            .args(["old", "c"].map(|it| quorum.path(it)))
-            .status()
-            .await
-            .unwrap()
-            .success()
-    );
+    copy(&quorum, "old", "c").await;
     quorum.fails("master --listen 127.0.0.1:0 --data c", "data directory c is a copy").await;
     fs::remove_file(quorum.path("c/original")).unwrap();
     quorum.start("c").await;
@@ -238,4 +230,19 @@ async fn a_full_disk_refuses_writes_until_a_file_is_removed() {
     quorum.succeeds(&format!("fs rm /x --{by}")).await;
     eventually("there is room", async || quorum.run(&put).await.code.filter(|code| *code == 0))
         .await;
+}
+
+async fn copy(quorum: &Quorum, from: &str, to: &str) {
+    let paths = [from, to].map(|it| quorum.path(it));
+    assert!(Command::new("cp").arg("-a").args(paths).status().await.unwrap().success());
+}
+
+#[tokio::test]
+async fn a_copy_of_the_only_master_answers_queries_and_takes_up_no_jobs() {
+    let mut quorum = Quorum::new();
+    quorum.start("a").await;
+    quorum.kill("a").await;
+    copy(&quorum, "a", "b").await;
+    quorum.succeeds("sql --data b -c SELECT(1)").await;
+    quorum.fails("master --listen 127.0.0.1:0 --data b", "data directory b is a copy").await;
 }
