@@ -2,9 +2,10 @@
 //!
 //! The leader pins a chunk before anybody puts it, so that no node removes it. Pins are in its memory alone, and
 //! nobody repairs what is only pinned. So where the lead or the epoch has changed before the record is written, all
-//! chunks are made sure of again.
+//! chunks are made sure of again. A new leader has nothing removed until writers have had the time to pin theirs anew.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use super::chunks::chunk::ChunkId;
 use super::chunks::holder::Holder as _;
 use super::chunks::holders::CONCURRENT_CHUNKS;
 use super::chunks::index::{self, DIRECT_CHUNKS};
-use super::chunks::references::Pins;
+use super::chunks::references::{Pins, References};
 use super::error::{FsError, Result};
 use super::records::command::Request;
 use super::records::record::{ChunkList, ChunkRef, Record, length_of};
@@ -27,8 +28,31 @@ use crate::raft::Term;
 /// How long the chunks of a client stay that is not heard of. So long a put that broke off can be resumed.
 pub(crate) const DRAFT_LIFETIME: Duration = Duration::from_mins(10);
 
-/// The drafts of clients by the ids of their requests, and when each was heard of last.
-pub(super) type Drafts = BTreeMap<Uuid, (Instant, Draft)>;
+/// Time between two times that a client names the chunks of its draft.
+pub(super) const RENEW_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a master that has taken the lead waits to hear of drafts.
+pub(super) const GRACE: Duration = RENEW_INTERVAL.saturating_mul(3);
+
+/// The drafts of clients.
+#[derive(Debug, Default)]
+pub(super) struct Drafts {
+    /// By the ids of their requests, with when each was heard of last.
+    open: BTreeMap<Uuid, (Instant, Draft)>,
+    /// The last term in which this node has led, and from when on it knows of all drafts.
+    known: Option<(Term, Instant)>,
+}
+
+impl Drafts {
+    pub(super) fn remove(&mut self, request: Uuid) -> Option<Draft> {
+        self.open.remove(&request).map(|(_, draft)| draft)
+    }
+
+    /// Forgets those whose clients have not been heard of for too long.
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.open.retain(|_, (heard, _)| now.since(*heard) <= DRAFT_LIFETIME);
+    }
+}
 
 /// The chunks of a request that is still to be submitted.
 #[derive(Debug, Default)]
@@ -46,6 +70,16 @@ pub(crate) struct StoredChunk {
 }
 
 impl Draft {
+    /// Pins chunks that were stored a while ago. Those that were not pinned all the time may be gone.
+    fn pin_stored(&mut self, references: &Arc<References>, ids: impl IntoIterator<Item = ChunkId>) {
+        for id in ids {
+            self.pins.entry(id).or_insert_with(|| {
+                self.since = None;
+                references.pin(vec![id])
+            });
+        }
+    }
+
     pub(super) fn keep(&mut self, StoredChunk { chunk, pins }: StoredChunk) -> ChunkRef {
         self.pins.insert(chunk.id, pins);
         chunk
@@ -62,19 +96,42 @@ impl Sdfs {
         Ok((self.own_term()?, self.epoch_now().number))
     }
 
-    /// Renews a client's draft, and pins a chunk for it. Tells whether that is likely to be on the ring already.
+    /// Tells whether this node has led for long enough that it knows of all drafts. The time counts from the first
+    /// question in a term.
+    pub(super) fn knows_all_drafts(&self) -> bool {
+        let Ok(term) = self.own_term() else { return false };
+        let grace = if self.epoch_now().nodes.len() > 1 { GRACE } else { Duration::ZERO };
+        let (now, mut drafts) = (self.clock().instant(), self.drafts());
+        drafts.known.take_if(|(known, _)| *known != term);
+        drafts.known.get_or_insert((term, now + grace)).1 <= now
+    }
+
+    /// Pins a chunk that a client is about to store. Tells whether that is likely to be on the ring already.
     ///
     /// # Errors
     /// `NotLeading`.
-    pub(super) fn stage(&self, request: Uuid, chunk: Option<ChunkId>) -> Result<bool> {
+    pub(super) fn stage(&self, request: Uuid, id: ChunkId) -> Result<bool> {
+        self.hear_of(request, |draft| {
+            let is_known = self.references().is_needed(&id);
+            draft.pins.insert(id, self.references().pin(vec![id]));
+            is_known
+        })
+    }
+
+    /// Keeps the chunks that a client has stored so far.
+    ///
+    /// # Errors
+    /// `NotLeading`.
+    pub(super) fn renew(&self, request: Uuid, stored: Vec<ChunkId>) -> Result<()> {
+        self.hear_of(request, |draft| draft.pin_stored(self.references(), stored))
+    }
+
+    fn hear_of<T>(&self, request: Uuid, change: impl FnOnce(&mut Draft) -> T) -> Result<T> {
         self.own_term()?;
         let (now, mut drafts) = (self.clock().instant(), self.drafts());
-        let (heard, draft) = drafts.entry(request).or_insert_with(|| (now, self.draft()));
+        let (heard, draft) = drafts.open.entry(request).or_insert_with(|| (now, self.draft()));
         *heard = now;
-        let Some(id) = chunk else { return Ok(false) };
-        let is_known = self.references().is_needed(&id);
-        draft.pins.insert(id, self.references().pin(vec![id]));
-        Ok(is_known)
+        Ok(change(draft))
     }
 
     /// Writes a file of chunks that a client has stored. Returns its etag.
@@ -86,14 +143,9 @@ impl Sdfs {
         target: PutTarget,
         chunks: Vec<ChunkRef>,
     ) -> Result<Uuid> {
-        let found = self.drafts().remove(&target.request_id.uuid);
-        let mut draft = found.map(|(_, draft)| draft).unwrap_or_default();
+        let mut draft = self.drafts().remove(target.request_id.uuid).unwrap_or_default();
         self.own_term()?;
-        for ChunkRef { id, .. } in &chunks {
-            if draft.pins.insert(*id, self.references().pin(vec![*id])).is_none() {
-                draft.since = None;
-            }
-        }
+        draft.pin_stored(self.references(), chunks.iter().map(|chunk| chunk.id));
         self.put_chunks(draft, target, chunks).await
     }
 

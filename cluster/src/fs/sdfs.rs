@@ -17,7 +17,7 @@ use super::chunks::own::Chunks;
 use super::chunks::references::{Pins, References};
 use super::chunks::tidy::Catalogue;
 use super::config::Config;
-use super::draft::{DRAFT_LIFETIME, Drafts};
+use super::draft::Drafts;
 use super::error::{FsError, Result};
 use super::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
 use super::log::stored::StoredLog;
@@ -286,14 +286,16 @@ impl Catalogue for Sdfs {
     }
 
     async fn unneeded(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkId>> {
-        let now = self.clock().instant();
-        self.drafts().retain(|_, (heard, _)| now.since(*heard) <= DRAFT_LIFETIME);
+        self.drafts().expire(self.clock().instant());
         let lead = self.lead().borrow().clone();
         if lead.own_term.is_some() {
             self.catch_up().await?;
             // Catching up may have found another leader, whose pins are not known here.
             if self.lead().borrow().own_term != lead.own_term {
                 return Err(FsError::NotLeading);
+            }
+            if !self.knows_all_drafts() {
+                return Ok(Vec::new());
             }
             self.read_indexes().await;
             return Ok(self.inner.references.unneeded(chunks));

@@ -152,13 +152,18 @@ impl Files for FilesServer {
         let request = request.into_inner();
         let write = request_id(&request.request_id, None)?.uuid;
         if request.abandoned {
-            self.fs.drafts().remove(&write);
+            self.fs.drafts().remove(write);
             return Ok(Response::new(proto::StageReply::default()));
         }
+        let Some(chunk) = request.chunk else {
+            let stored = request.stored.iter().map(chunk_id).collect::<Result<_, _>>()?;
+            self.fs.renew(write, stored).map_err(fs_status)?;
+            return Ok(Response::new(proto::StageReply::default()));
+        };
         self.fs.check_space(0).map_err(fs_status)?;
-        let id = request.chunk.as_ref().map(|chunk| chunk_id(&chunk.hash)).transpose()?;
+        let id = chunk_id(&chunk.hash)?;
         let known = self.fs.stage(write, id).map_err(fs_status)?;
-        if let Some((id, chunk)) = id.zip(request.chunk).filter(|(_, it)| !it.content.is_empty()) {
+        if !chunk.content.is_empty() {
             let content =
                 self.fs.chunks().holders().verified(id, chunk.content).await.map_err(fs_status)?;
             self.fs.put_chunk(id, content).await.map_err(fs_status)?;

@@ -90,7 +90,7 @@ impl RemoteStore {
             self.stage(proto::StageRequest {
                 request_id: request_id.clone(),
                 chunk,
-                abandoned: false,
+                ..Default::default()
             })
         };
         let proto::StageReply { epoch, known } = stage(Bytes::new()).await?;

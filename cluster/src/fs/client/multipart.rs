@@ -1,6 +1,8 @@
 //! Files that are written to another process's node in parts.
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use futures::TryFutureExt as _;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::multipart::{MultipartStore, PartId};
 use object_store::path::Path;
@@ -11,11 +13,12 @@ use object_store::{
 use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_proto::files as proto;
 use rainstorm_proto::files::put_request::Part;
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::remote::{RemoteStore, bad_answer, etag_of};
 use crate::fs::chunks::holders::CONCURRENT_CHUNKS;
-use crate::fs::draft::DRAFT_LIFETIME;
+use crate::fs::draft::RENEW_INTERVAL;
 use crate::fs::records::record::{ChunkList, ChunkRef};
 use crate::fs::upload::{Cut, Cutter};
 
@@ -71,6 +74,8 @@ pub(super) struct RemoteUpload {
     path: Path,
     header: proto::PutHeader,
     cutter: Cutter<ChunkRef>,
+    /// The hashes of the chunks that their owners have.
+    stored: watch::Sender<Vec<Bytes>>,
     /// Has the master keep the chunks, from the first one on.
     renewing: Option<AbortOnDropHandle<()>>,
     has_ended: bool,
@@ -78,16 +83,20 @@ pub(super) struct RemoteUpload {
 
 impl RemoteUpload {
     pub(super) fn new(store: RemoteStore, path: Path, header: proto::PutHeader) -> Self {
-        Self { store, path, header, cutter: Cutter::new(), renewing: None, has_ended: false }
+        let (cutter, stored) = (Cutter::new(), watch::Sender::default());
+        Self { store, path, header, cutter, stored, renewing: None, has_ended: false }
     }
 
     fn store_chunk(&mut self, (pieces, slot): Cut<ChunkRef>) -> UploadPart {
         if self.renewing.is_none() {
-            let renew = renew(self.store.clone(), self.renewal());
+            let renew = renew(self.store.clone(), self.renewal(), self.stored.subscribe());
             self.renewing = Some(AbortOnDropHandle::new(tokio::spawn(renew)));
         }
         let threads = self.store.ring.holders.threads.clone();
         let store = self.store.clone().store_chunk(self.header.request_id.clone(), pieces);
+        let hashes = self.stored.clone();
+        let store =
+            store.inspect_ok(move |chunk| hashes.send_modify(|all| all.push(chunk.id.to_wire())));
         let stored = threads.steadily(Box::pin(store));
         Box::pin(async move {
             slot.set(stored.await?).expect("a chunk is stored once");
@@ -113,9 +122,14 @@ impl RemoteUpload {
     }
 }
 
-async fn renew(store: RemoteStore, request: proto::StageRequest) {
+async fn renew(
+    store: RemoteStore,
+    mut request: proto::StageRequest,
+    stored: watch::Receiver<Vec<Bytes>>,
+) {
     loop {
-        SystemClock.sleep(DRAFT_LIFETIME / 10).await;
+        SystemClock.sleep(RENEW_INTERVAL).await;
+        request.stored.clone_from(&stored.borrow());
         // The commit finds out whether the chunks are still there.
         let _ = store.stage(request.clone()).await;
     }

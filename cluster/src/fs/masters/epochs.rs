@@ -23,6 +23,8 @@ impl Sdfs {
         left: &BTreeSet<Uuid>,
         maintained: &BTreeSet<Uuid>,
     ) {
+        // So that its wait begins with the term, and not with the first garbage.
+        self.knows_all_drafts();
         let mut epoch = (*self.epoch_now()).clone();
         if epoch.number == 0 {
             epoch = Epoch::none(REPLICAS);

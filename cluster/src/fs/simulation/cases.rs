@@ -3,6 +3,7 @@
 use super::*;
 use crate::fs::chunks::holder::Holder as _;
 use crate::fs::chunks::holders::SLOW;
+use crate::fs::draft::{GRACE, RENEW_INTERVAL};
 use crate::fs::{FsError, FsErrorKind};
 
 /// Runs a script with a content, its chunk, and the owners of that, among which the master is not.
@@ -129,7 +130,7 @@ fn a_record_is_refused_whose_chunks_a_later_leader_has_had_collected() {
     check(async |world, content, _, _| {
         let write = Write::begin(world, [content]).await.unwrap();
         restart(world, MASTER, 0).await;
-        world.wait(10).await;
+        world.wait(GRACE.as_secs() + 10).await;
         assert!(matches!(write.commit(world, "file").await, Err(FsError::Corrupt { .. })));
         assert!(world.master().info("file").is_err());
     });
@@ -157,4 +158,17 @@ fn what_has_one_copy_left_is_repaired_first() {
             assert!(world.nodes()[&late].chunks.list().len() < 10);
         },
     );
+}
+
+#[test]
+fn a_write_that_is_renewed_outlives_its_leader() {
+    check(async |world, content, id, _| {
+        let write = Write::begin(world, [content]).await.unwrap();
+        restart(world, MASTER, 0).await;
+        world.time.sleep(2 * RENEW_INTERVAL).await;
+        world.ask(async |fs| fs.renew(write.request_id.uuid, vec![id])).await.unwrap();
+        world.wait(60).await;
+        write.commit(world, "file").await.unwrap();
+        assert_eq!(world.having(id).len(), 3);
+    });
 }

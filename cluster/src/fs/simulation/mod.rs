@@ -39,7 +39,7 @@ impl Write {
         let (request_id, mut chunks, client) = (RequestId::unique(), Vec::new(), world.client());
         for content in contents {
             let (chunk, content) = client.name(vec![Bytes::from(content.to_string())]).await?;
-            let known = world.ask(async |fs| fs.stage(request_id.uuid, Some(chunk.id))).await?;
+            let known = world.ask(async |fs| fs.stage(request_id.uuid, chunk.id)).await?;
             client.lay_out(&world.master().epoch_now());
             if !(known && client.is_safe(chunk.id).await) {
                 client.put(chunk.id, &content).await?;
