@@ -97,3 +97,25 @@ impl Collector for Scrape {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_that_looks_for_its_cluster_lives_and_is_not_ready() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move { serve_joining(&listener).await });
+        for (path, status) in [("healthz", " 200 "), ("readyz", " 503 ")] {
+            let (mut socket, mut answer) =
+                (TcpStream::connect(address).await.unwrap(), String::new());
+            socket.write_all(format!("GET /{path} HTTP/1.1\r\n\r\n").as_bytes()).await.unwrap();
+            socket.read_to_string(&mut answer).await.unwrap();
+            assert!(answer.contains(status), "{answer}");
+        }
+    }
+}
