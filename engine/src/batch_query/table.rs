@@ -17,6 +17,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use futures::TryStreamExt;
+use tracing::{Instrument as _, Span};
 
 use super::queue::Queue;
 use crate::batch::Batch;
@@ -107,6 +108,7 @@ impl TableProvider for BatchTable {
         let readers = if queue.has_pieces() { parallelism } else { parallelism.min(splits_max) };
         let partition = |_| -> Arc<dyn PartitionStream> {
             Arc::new(Partition {
+                span: Span::current(),
                 clock: Arc::clone(&self.context.clock),
                 queue: Arc::clone(&queue),
                 is_read: AtomicBool::new(false),
@@ -128,6 +130,8 @@ fn external(error: Error) -> DataFusionError {
 
 /// One of the readers of a table.
 struct Partition {
+    /// That of the task: DataFusion reads in tasks of its own.
+    span: Span,
     clock: ClockRef,
     queue: Arc<Queue>,
     /// Whether somebody reads it, or has.
@@ -161,8 +165,10 @@ impl PartitionStream for Partition {
             kept: self.kept.clone(),
             skipped_rows: Arc::clone(&self.skipped_rows),
         };
-        let rows = futures::stream::try_unfold(reading, |mut reading| async move {
-            Ok(reading.next().await?.map(|rows| (rows, reading)))
+        let span = self.span.clone();
+        let rows = futures::stream::try_unfold(reading, move |mut reading| {
+            async move { Ok(reading.next().await?.map(|rows| (rows, reading))) }
+                .instrument(span.clone())
         });
         let rows = rows.map_err(external);
         Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), rows))
