@@ -4,41 +4,34 @@
 //! in it depends on a process: expressions are DataFusion physical expressions over the columns
 //! of their operator's input, connectors are named with their options.
 
+mod call;
+mod changes;
+mod check;
 mod facts;
+mod fields;
 mod join;
-mod materialize;
 mod operator;
 mod order;
-mod over;
 mod restart;
-mod running;
-mod session;
-mod top_n;
-mod unnest;
 mod window;
+mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::datatypes::{FieldRef, SchemaRef};
-use datafusion::common::JoinType;
-use datafusion::logical_expr::{AggregateUDF, LogicalPlan};
-use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
+use arrow::datatypes::SchemaRef;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_expr::PhysicalExpr;
 
-pub use self::facts::Facts;
-pub(crate) use self::join::LOOKUP_TABLE;
-pub use self::join::{ChangelogJoinSpec, LookupJoinSpec};
-pub use self::materialize::MaterializeSpec;
-pub use self::operator::OperatorSpec;
+pub use self::call::AggregateCall;
+pub use self::changes::{ChangelogMode, Emit};
+pub use self::facts::{Facts, Needs, Origins};
+pub use self::fields::Value;
+pub use self::operator::*;
+pub use self::order::SortKey;
 pub(crate) use self::order::goes_by_order;
-pub use self::order::{LimitSpec, SortKey, SortSpec};
-pub use self::over::{OverAggregateSpec, OverCall};
 pub use self::restart::RestartStrategy;
-pub use self::running::{RunningAggregateSpec, RunningCall, RunningFrame};
-pub use self::session::SessionAssignSpec;
-pub use self::top_n::{Ranking, TopNSpec};
-pub use self::unnest::UnnestSpec;
 pub use self::window::{Window, WindowSpec};
 use crate::{OperatorId, StageId};
 
@@ -145,15 +138,6 @@ pub enum Partitioning {
     Broadcast,
 }
 
-/// Whether a stream only inserts or also takes rows back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ChangelogMode {
-    /// Only insertions: batches carry no weights.
-    AppendOnly,
-    /// Insertions and retractions.
-    Retract,
-}
-
 /// An operator with its place, its input and its output.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OperatorNode {
@@ -165,133 +149,6 @@ pub struct OperatorNode {
     pub inputs: Vec<SchemaRef>,
     /// The columns that it produces.
     pub output: SchemaRef,
-}
-
-/// One aggregate of a grouped operator.
-#[derive(Debug, Clone, PartialEq)]
-pub struct AggregateCall {
-    /// The function: any DataFusion aggregate, user-defined ones too.
-    pub function: Arc<AggregateUDF>,
-    /// Its arguments.
-    pub args: Vec<Arc<dyn PhysicalExpr>>,
-    /// FILTER (WHERE …).
-    pub filter: Option<Arc<dyn PhysicalExpr>>,
-    /// DISTINCT.
-    pub distinct: bool,
-    /// ORDER BY inside the call.
-    pub order_by: Vec<PhysicalSortExpr>,
-    /// IGNORE NULLS.
-    pub ignore_nulls: bool,
-    /// Name and type of the result.
-    pub output: FieldRef,
-}
-
-/// Which part of a window aggregate an operator does. Window, keys and aggregates are over the
-/// rows that are aggregated in every part.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AggregatePhase {
-    /// All of it.
-    Complete,
-    /// The half before the exchange: rows become partial aggregates per key and slice of time,
-    /// which are sent on before the watermark that passes the slice. It keeps nothing over a
-    /// barrier. Output columns: the keys, the states of the aggregates, the number of rows unless
-    /// one of these is COUNT(*), then the slice's start and end.
-    Local,
-    /// The half after the exchange, which takes what the local half sends.
-    Final {
-        /// The columns of the rows that the local half takes.
-        input: SchemaRef,
-    },
-}
-
-/// Output columns: the keys, one per aggregate, then `window_start`, `window_end` and
-/// `window_time` (TIMESTAMP(3)).
-#[derive(Debug, Clone, PartialEq)]
-pub struct WindowAggregateSpec {
-    /// Which windows rows fall into.
-    pub window: WindowSpec,
-    /// Indices of the key columns, without the window's; may be empty.
-    pub keys: Vec<usize>,
-    /// The aggregates; may be empty (DISTINCT per window).
-    pub aggregates: Vec<AggregateCall>,
-    /// Which part is done here.
-    pub phase: AggregatePhase,
-}
-
-impl WindowAggregateSpec {
-    /// Returns the columns of the rows that are aggregated, given the operator's input.
-    #[must_use]
-    pub fn rows<'a>(&'a self, input: &'a SchemaRef) -> &'a SchemaRef {
-        match &self.phase {
-            AggregatePhase::Final { input } => input,
-            AggregatePhase::Complete | AggregatePhase::Local => input,
-        }
-    }
-}
-
-/// Output columns: the keys, then one per aggregate.
-#[derive(Debug, Clone, PartialEq)]
-pub struct GroupAggregateSpec {
-    /// Indices of the key columns; without any there is one group, which exists from the start.
-    pub keys: Vec<usize>,
-    /// The aggregates; may be empty (DISTINCT).
-    pub aggregates: Vec<AggregateCall>,
-    /// Whether rows are taken back. Append-only input costs less state, and only it can be
-    /// aggregated by any function.
-    pub input: ChangelogMode,
-    /// When results are emitted.
-    pub emit: Emit,
-    /// A time to live in place of the job's; zero is for ever.
-    pub ttl: Option<Duration>,
-}
-
-/// When an aggregation without windows emits its results.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Emit {
-    /// As they change: the row before is taken back.
-    Changes,
-    /// Once, when the input has ended, so that nothing is taken back.
-    Final,
-    /// Each key once, with its first row and at once: nothing is gathered and nothing is ever
-    /// taken back. Only for append-only input with keys and without aggregates (DISTINCT).
-    First,
-}
-
-/// Output columns: the left ones, then the right ones; for semi and anti joins only one side's.
-/// `filter` is over left ++ right columns whatever the join type.
-#[derive(Debug, Clone, PartialEq)]
-pub struct WindowJoinSpec {
-    /// Inner, outer, semi or anti.
-    pub join_type: JoinType,
-    /// Indices of the equal columns as (left, right), without the window's.
-    pub on: Vec<(usize, usize)>,
-    /// Indices of `window_start` and `window_end` on the left.
-    pub left_window: (usize, usize),
-    /// Indices of `window_start` and `window_end` on the right.
-    pub right_window: (usize, usize),
-    /// What else must hold.
-    pub filter: Option<Arc<dyn PhysicalExpr>>,
-}
-
-/// Output columns: the left ones, then the right ones. A pair joins when the keys are equal,
-/// `left.time - right.time` lies in `[lower_ms, upper_ms]` and `filter` holds. A row is dropped
-/// from state when the watermark says that no partner can come any more.
-#[derive(Debug, Clone, PartialEq)]
-pub struct IntervalJoinSpec {
-    /// Inner, left, right or full; unmatched rows are emitted when they leave the state.
-    pub join_type: JoinType,
-    /// Indices of the equal columns as (left, right); may be empty.
-    pub on: Vec<(usize, usize)>,
-    /// Index of the left side's time column.
-    pub left_time: usize,
-    /// Index of the right side's time column.
-    pub right_time: usize,
-    /// The least difference `left.time - right.time`, in milliseconds.
-    pub lower_ms: i64,
-    /// The greatest difference `left.time - right.time`, in milliseconds.
-    pub upper_ms: i64,
-    /// What else must hold, over left ++ right columns.
-    pub filter: Option<Arc<dyn PhysicalExpr>>,
 }
 
 /// A table that is read.

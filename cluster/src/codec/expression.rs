@@ -6,15 +6,14 @@ use arrow::datatypes::Schema;
 use bytes::Bytes;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::TaskContext;
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column};
-use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion_proto::physical_plan::DefaultPhysicalExtensionCodec;
 use datafusion_proto::physical_plan::from_proto::parse_physical_expr;
 use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use datafusion_proto::protobuf::PhysicalExprNode;
 use prost::Message;
 use rainstorm_engine::{Error, Result};
-use rainstorm_proto::graph as proto;
 
 pub(super) fn encode(expression: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
     if messages(expression) > MESSAGES_MAX {
@@ -54,18 +53,6 @@ pub(super) fn encode_all(expressions: &[Arc<dyn PhysicalExpr>]) -> Result<Vec<By
     expressions.iter().map(encode).collect()
 }
 
-pub(super) fn encode_optional(expression: Option<&Arc<dyn PhysicalExpr>>) -> Result<Option<Bytes>> {
-    expression.map(encode).transpose()
-}
-
-pub(super) fn encode_sort(sort: &PhysicalSortExpr) -> Result<proto::SortExpression> {
-    Ok(proto::SortExpression {
-        expression: encode(&sort.expr)?,
-        descending: sort.options.descending,
-        nulls_first: sort.options.nulls_first,
-    })
-}
-
 /// Decodes expressions over one schema.
 #[derive(Clone, Copy)]
 pub(super) struct Decoder<'a> {
@@ -86,18 +73,6 @@ impl Decoder<'_> {
 
     pub(super) fn all(&self, expressions: &[Bytes]) -> Result<Vec<Arc<dyn PhysicalExpr>>> {
         expressions.iter().map(|bytes| self.expression(bytes)).collect()
-    }
-
-    pub(super) fn optional(&self, bytes: Option<&Bytes>) -> Result<Option<Arc<dyn PhysicalExpr>>> {
-        bytes.map(|bytes| self.expression(bytes)).transpose()
-    }
-
-    pub(super) fn sort(&self, sort: &proto::SortExpression) -> Result<PhysicalSortExpr> {
-        let options = arrow::compute::SortOptions {
-            descending: sort.descending,
-            nulls_first: sort.nulls_first,
-        };
-        Ok(PhysicalSortExpr::new(self.expression(&sort.expression)?, options))
     }
 
     /// A column's index is only looked at when it is evaluated, by which time the job runs.

@@ -13,7 +13,7 @@ use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::edge::Partitioning as Wire;
 
 use super::expression::{self, Decoder};
-use super::{index, indices, missing, operator, query, schema, to_wire, validate};
+use super::{index, indices, missing, operator, query, schema, to_wire};
 
 /// Encodes a graph for the wire.
 ///
@@ -42,7 +42,7 @@ pub fn decode_graph(graph: &proto::JobGraph, functions: &TaskContext) -> Result<
         edges: graph.edges.iter().map(decode_edge).collect::<Result<_>>()?,
         settings: decode_settings(settings)?,
     };
-    validate::check(&graph)?;
+    graph.check()?;
     Ok(graph)
 }
 
@@ -130,7 +130,7 @@ fn decode_edge(edge: &proto::Edge) -> Result<Edge> {
     })
 }
 
-pub(super) fn decode_changelog(retracts: bool) -> ChangelogMode {
+fn decode_changelog(retracts: bool) -> ChangelogMode {
     if retracts { ChangelogMode::Retract } else { ChangelogMode::AppendOnly }
 }
 

@@ -4,19 +4,12 @@
 //! that running relies on, so that what it returns is a graph that the engine may index into
 //! without a second look.
 
-mod aggregate;
 mod expression;
 mod functions;
 mod graph;
-mod join;
 mod operator;
-mod order;
-mod over;
 mod query;
-mod running;
 mod schema;
-mod validate;
-mod window;
 
 pub use functions::functions;
 pub use graph::{decode_graph, encode_graph};

@@ -1,19 +1,20 @@
-//! Operators of a chain.
+//! Operators of a chain, as the values that they consist of. Functions travel by name.
 
 use std::sync::Arc;
 
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::execution::TaskContext;
-use rainstorm_engine::graph::{
-    ChangelogMode, LimitSpec, MaterializeSpec, OperatorNode, OperatorSpec, SortSpec, UnnestSpec,
-};
-use rainstorm_engine::{OperatorId, Result};
+use datafusion::logical_expr::WindowFunctionDefinition::{AggregateUDF, WindowUDF};
+use datafusion::logical_expr::{WindowFrame, WindowFunctionDefinition};
+use datafusion_proto::protobuf;
+use prost::Message as _;
+use rainstorm_engine::graph::{OperatorNode, OperatorSpec, Value};
+use rainstorm_engine::{Error, OperatorId, Result};
 use rainstorm_proto::graph as proto;
-use rainstorm_proto::graph::operator::Spec;
+use rainstorm_proto::graph::value::Kind;
 
 use super::expression::{self, Decoder};
-use super::graph::decode_changelog;
-use super::{aggregate, indices, join, missing, order, over, running, schema, to_wire, window};
+use super::{missing, schema};
 
 pub(super) fn encode_all(operators: &[OperatorNode]) -> Result<Vec<proto::Operator>> {
     operators.iter().map(encode).collect()
@@ -24,50 +25,26 @@ fn encode(operator: &OperatorNode) -> Result<proto::Operator> {
         id: operator.id.0,
         inputs: schema::encode_schemas(&operator.inputs)?,
         output: schema::encode_schema(&operator.output)?,
-        spec: Some(encode_spec(&operator.spec)?),
+        spec: operator.spec.to_values().into_iter().map(encode_value).collect::<Result<_>>()?,
     })
 }
 
-fn encode_spec(spec: &OperatorSpec) -> Result<Spec> {
-    Ok(match spec {
-        OperatorSpec::Project(expressions) => {
-            let expressions = expression::encode_all(expressions)?;
-            Spec::Project(proto::Expressions { expressions })
+fn encode_value(value: Value) -> Result<proto::Value> {
+    let kind = match value {
+        Value::Name(name) => Kind::Name(name),
+        Value::Number(number) => Kind::Number(number),
+        Value::Expression(expression) => Kind::Expression(expression::encode(&expression)?),
+        Value::Columns(columns) => Kind::Columns(schema::encode_schema(&columns)?),
+        Value::Output(field) => Kind::Output(schema::encode_field(&field)?),
+        Value::Function(AggregateUDF(function)) => Kind::AggregateFunction(function.name().into()),
+        Value::Function(WindowUDF(function)) => Kind::WindowFunction(function.name().into()),
+        Value::Frame(frame) => {
+            let message = protobuf::WindowFrame::try_from(&frame)
+                .map_err(|error| Error::Invalid(format!("encode {frame}: {error}")))?;
+            Kind::Frame(message.encode_to_vec().into())
         }
-        OperatorSpec::Filter(condition) => Spec::Filter(expression::encode(condition)?),
-        OperatorSpec::Unnest(UnnestSpec { arrays, keeps_nulls }) => {
-            Spec::Unnest(proto::Unnest { arrays: to_wire(arrays), keeps_nulls: *keeps_nulls })
-        }
-        OperatorSpec::ChangelogEncode(key) => {
-            Spec::ChangelogEncode(proto::ChangelogEncode { key: to_wire(key) })
-        }
-        OperatorSpec::Materialize(spec) => Spec::Materialize(proto::Materialize {
-            keys: to_wire(&spec.keys),
-            values: expression::encode_all(&spec.values)?,
-            retracts: spec.input == ChangelogMode::Retract,
-        }),
-        OperatorSpec::WindowAssign(spec) => Spec::WindowAssign(window::encode(spec)),
-        OperatorSpec::SessionAssign(spec) => Spec::SessionAssign(window::encode_session(spec)),
-        OperatorSpec::WindowAggregate(spec) => {
-            Spec::WindowAggregate(aggregate::encode_window(spec)?)
-        }
-        OperatorSpec::GroupAggregate(spec) => Spec::GroupAggregate(aggregate::encode_group(spec)?),
-        OperatorSpec::WindowJoin(spec) => Spec::WindowJoin(join::encode_window(spec)?),
-        OperatorSpec::IntervalJoin(spec) => Spec::IntervalJoin(join::encode_interval(spec)?),
-        OperatorSpec::ChangelogJoin(spec) => Spec::ChangelogJoin(join::encode_changelog(spec)?),
-        OperatorSpec::LookupJoin(spec) => Spec::LookupJoin(join::encode_lookup(spec)?),
-        OperatorSpec::Limit(LimitSpec { offset, count }) => {
-            Spec::Limit(proto::Limit { offset: *offset, count: *count })
-        }
-        OperatorSpec::Sort(spec) => Spec::Sort(encode_sort(spec)),
-        OperatorSpec::TopN(spec) => Spec::TopN(order::encode_top_n(spec)),
-        OperatorSpec::OverAggregate(spec) => Spec::OverAggregate(over::encode(spec)?),
-        OperatorSpec::RunningAggregate(spec) => Spec::RunningAggregate(running::encode(spec)?),
-    })
-}
-
-fn encode_sort(spec: &SortSpec) -> proto::Sort {
-    proto::Sort { keys: order::encode_keys(&spec.keys), count: spec.count }
+    };
+    Ok(proto::Value { kind: Some(kind) })
 }
 
 pub(super) fn decode_all(
@@ -79,58 +56,48 @@ pub(super) fn decode_all(
 
 fn decode(operator: &proto::Operator, functions: &TaskContext) -> Result<OperatorNode> {
     let inputs = schema::decode_schemas(&operator.inputs)?;
-    let columns = concatenated(&inputs);
-    let decoder = Decoder { functions, schema: &columns };
-    let spec = operator.spec.as_ref().ok_or_else(|| missing("an operator's kind"))?;
+    let (mut columns, mut values) = (Arc::new(concatenated(&inputs)), Vec::new());
+    for value in &operator.spec {
+        values.push(decode_value(value, Decoder { functions, schema: &columns })?);
+        if let Some(Value::Columns(others)) = values.last() {
+            columns = Arc::clone(others);
+        }
+    }
     Ok(OperatorNode {
         id: OperatorId(operator.id),
-        spec: decode_spec(spec, decoder)?,
+        spec: OperatorSpec::from_values(&values)?,
         output: schema::decode_schema(&operator.output)?,
         inputs,
     })
 }
 
-fn decode_spec(spec: &Spec, decoder: Decoder<'_>) -> Result<OperatorSpec> {
-    Ok(match spec {
-        Spec::Project(project) => OperatorSpec::Project(decoder.all(&project.expressions)?),
-        Spec::Filter(condition) => OperatorSpec::Filter(decoder.expression(condition)?),
-        Spec::Unnest(proto::Unnest { arrays, keeps_nulls }) => {
-            OperatorSpec::Unnest(UnnestSpec { arrays: indices(arrays), keeps_nulls: *keeps_nulls })
+fn decode_value(value: &proto::Value, decoder: Decoder<'_>) -> Result<Value> {
+    let known = |name: &str, function: Option<WindowFunctionDefinition>| {
+        function
+            .map(Value::Function)
+            .ok_or_else(|| Error::Invalid(format!("unknown function {name}")))
+    };
+    match value.kind.as_ref().ok_or_else(|| missing("a value of an operator"))? {
+        Kind::Name(name) => Ok(Value::Name(name.clone())),
+        Kind::Number(number) => Ok(Value::Number(*number)),
+        Kind::Expression(bytes) => decoder.expression(bytes).map(Value::Expression),
+        Kind::Columns(bytes) => schema::decode_schema(bytes).map(Value::Columns),
+        Kind::Output(bytes) => schema::decode_field(bytes).map(Value::Output),
+        Kind::AggregateFunction(name) => known(
+            name,
+            decoder.functions.aggregate_functions().get(name).cloned().map(AggregateUDF),
+        ),
+        Kind::WindowFunction(name) => {
+            known(name, decoder.functions.window_functions().get(name).cloned().map(WindowUDF))
         }
-        Spec::ChangelogEncode(spec) => OperatorSpec::ChangelogEncode(indices(&spec.key)),
-        Spec::Materialize(spec) => OperatorSpec::Materialize(MaterializeSpec {
-            keys: indices(&spec.keys),
-            values: decoder.all(&spec.values)?,
-            input: decode_changelog(spec.retracts),
-        }),
-        Spec::WindowAssign(spec) => OperatorSpec::WindowAssign(window::decode(spec)?),
-        Spec::SessionAssign(spec) => OperatorSpec::SessionAssign(window::decode_session(spec)),
-        Spec::WindowAggregate(spec) => {
-            OperatorSpec::WindowAggregate(aggregate::decode_window(spec, decoder)?)
-        }
-        Spec::GroupAggregate(spec) => {
-            OperatorSpec::GroupAggregate(aggregate::decode_group(spec, decoder)?)
-        }
-        Spec::WindowJoin(spec) => OperatorSpec::WindowJoin(join::decode_window(spec, decoder)?),
-        Spec::IntervalJoin(spec) => {
-            OperatorSpec::IntervalJoin(join::decode_interval(spec, decoder)?)
-        }
-        Spec::ChangelogJoin(spec) => {
-            OperatorSpec::ChangelogJoin(join::decode_changelog(spec, decoder)?)
-        }
-        Spec::LookupJoin(spec) => OperatorSpec::LookupJoin(join::decode_lookup(spec, decoder)?),
-        Spec::Limit(proto::Limit { offset, count }) => {
-            OperatorSpec::Limit(LimitSpec { offset: *offset, count: *count })
-        }
-        Spec::Sort(proto::Sort { keys, count }) => {
-            OperatorSpec::Sort(SortSpec { keys: order::decode_keys(keys), count: *count })
-        }
-        Spec::TopN(spec) => OperatorSpec::TopN(order::decode_top_n(spec)),
-        Spec::OverAggregate(spec) => OperatorSpec::OverAggregate(over::decode(spec, decoder)?),
-        Spec::RunningAggregate(spec) => {
-            OperatorSpec::RunningAggregate(running::decode(spec, decoder)?)
-        }
-    })
+        Kind::Frame(bytes) => decode_frame(bytes).map(Value::Frame),
+    }
+}
+
+fn decode_frame(bytes: &[u8]) -> Result<WindowFrame> {
+    let frame = protobuf::WindowFrame::decode(bytes)
+        .map_err(|error| Error::Invalid(format!("unreadable frame: {error}")))?;
+    frame.try_into().map_err(|error| Error::Invalid(format!("a frame that is none: {error}")))
 }
 
 /// The columns that expressions are over: those of all ports, one after the other.

@@ -103,21 +103,14 @@ fn chain() -> Vec<OperatorNode> {
             window,
             keys: vec![0],
             aggregates: vec![max_price(), distinct.clone()],
-            phase: AggregatePhase::Complete,
         })
     };
-    let last = OperatorSpec::WindowAggregate(WindowAggregateSpec {
-        window: window(hop),
-        keys: vec![0],
-        aggregates: vec![max_price()],
-        phase: AggregatePhase::Final { input: columns() },
-    });
-    let local = OperatorSpec::WindowAggregate(WindowAggregateSpec {
-        window: window(hop),
-        keys: vec![0],
-        aggregates: vec![max_price()],
-        phase: AggregatePhase::Local,
-    });
+    let whole =
+        WindowAggregateSpec { window: window(hop), keys: vec![0], aggregates: vec![max_price()] };
+    let local =
+        OperatorSpec::LocalWindowAggregate(LocalWindowAggregateSpec { whole: whole.clone() });
+    let last =
+        OperatorSpec::FinalWindowAggregate(FinalWindowAggregateSpec { rows: columns(), whole });
     let group = GroupAggregateSpec {
         keys: vec![0, 3],
         aggregates: vec![distinct.clone()],

@@ -358,7 +358,6 @@ fn counts(aggregates: usize) -> JobGraph {
             window: WindowSpec::EventTime { window, time: 1 },
             keys: vec![0],
             aggregates: vec![call],
-            phase: AggregatePhase::Complete,
         }),
         inputs: vec![Arc::clone(&timed)],
         output: Arc::clone(&counted),

@@ -1,17 +1,19 @@
 //! What holds of an operator, said once for the planner, the master and the tasks.
 
+use datafusion::common::JoinType;
+
 use super::order::is_by_order;
-use super::{
-    AggregateCall, AggregatePhase, ChangelogMode, OperatorSpec, Ranking, Stage, WindowSpec,
-};
+use super::{AggregateCall, Stage, WindowSpec};
 
 /// What others need to know of an operator, whichever it is.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Facts {
     /// Its name, the same in EXPLAIN, metrics and logs.
     pub name: &'static str,
-    /// How many inputs it has.
-    pub ports: usize,
+    /// Which rows have to come to the same subtask.
+    pub needs: Needs,
+    /// Where the columns of its first input come out.
+    pub origins: Origins,
     /// What it keeps over a checkpoint, in EXPLAIN's words.
     pub state: Option<&'static str>,
     /// Whether its rows depend on the order of its input; `None` where it hands that order on.
@@ -20,79 +22,75 @@ pub struct Facts {
     pub follows_clock: bool,
 }
 
+/// Which rows an operator needs together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Needs {
+    /// Any row may be anywhere.
+    Nothing,
+    /// Those that are equal in these columns; without any, all.
+    Keys(Vec<usize>),
+    /// Those of two inputs that are equal in these pairs of columns.
+    Partners(Vec<(usize, usize)>),
+    /// All rows of its second input, wherever one of the first is.
+    WholeTable,
+}
+
+/// Which columns of an operator's output are those of its first input.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Origins {
+    /// All stay where they are, apart from these.
+    InPlaceBut(Vec<usize>),
+    /// For each of the first columns, which one it was.
+    Moved(Vec<Option<usize>>),
+}
+
 impl Facts {
-    fn stateless(name: &'static str) -> Self {
-        Self { name, ports: 1, state: None, shows_order: None, follows_clock: false }
+    /// Returns how many inputs the operator has.
+    #[must_use]
+    pub fn ports(&self) -> usize {
+        match self.needs {
+            Needs::Nothing | Needs::Keys(_) => 1,
+            Needs::Partners(_) | Needs::WholeTable => 2,
+        }
     }
 
-    fn keeping(name: &'static str, state: &'static str) -> Self {
-        Self { state: Some(state), shows_order: Some(false), ..Self::stateless(name) }
+    pub(super) fn stateless(name: &'static str) -> Self {
+        let (needs, origins) = (Needs::Nothing, Origins::InPlaceBut(Vec::new()));
+        Self { name, needs, origins, state: None, shows_order: None, follows_clock: false }
     }
 
-    fn join(name: &'static str, state: &'static str) -> Self {
-        Self { ports: 2, ..Self::keeping(name, state) }
+    pub(super) fn keeping(name: &'static str, state: &'static str, keys: &[usize]) -> Self {
+        let needs = Needs::Keys(keys.to_vec());
+        Self { needs, state: Some(state), shows_order: Some(false), ..Self::stateless(name) }
     }
 
-    fn by_order(self, shows: bool) -> Self {
+    pub(super) fn join(
+        name: &'static str,
+        state: &'static str,
+        kind: JoinType,
+        on: &[(usize, usize)],
+    ) -> Self {
+        use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi};
+        let facts = Self { needs: Needs::Partners(on.to_vec()), ..Self::keeping(name, state, &[]) };
+        let keeps_left = matches!(kind, Inner | Left | LeftSemi | LeftAnti | LeftMark);
+        if keeps_left { facts } else { facts.with(Origins::Moved(Vec::new())) }
+    }
+
+    pub(super) fn with(self, origins: Origins) -> Self {
+        Self { origins, ..self }
+    }
+
+    pub(super) fn by_order(self, shows: bool) -> Self {
         Self { shows_order: Some(shows), ..self }
     }
 
-    fn aggregating(self, calls: &[AggregateCall]) -> Self {
-        self.by_order(calls.iter().any(is_by_order))
+    pub(super) fn aggregating(self, keys: &[usize], calls: &[AggregateCall]) -> Self {
+        let keys_first = Origins::Moved(keys.iter().copied().map(Some).collect());
+        self.by_order(calls.iter().any(is_by_order)).with(keys_first)
     }
 
-    fn windowed(self, window: WindowSpec) -> Self {
+    pub(super) fn windowed(self, window: WindowSpec) -> Self {
         Self { follows_clock: matches!(window, WindowSpec::ProcessingTime { .. }), ..self }
-    }
-}
-
-impl OperatorSpec {
-    /// Returns what holds of the operator.
-    #[must_use]
-    pub fn facts(&self) -> Facts {
-        let first_or_all = |is_short| if is_short { "the first rows" } else { "every row" };
-        match self {
-            Self::Project(_) => Facts::stateless("Project"),
-            Self::Filter(_) => Facts::stateless("Filter"),
-            Self::Unnest(_) => Facts::stateless("Unnest"),
-            Self::ChangelogEncode(_) => Facts::stateless("ChangelogEncode"),
-            Self::Materialize(spec) => {
-                let state =
-                    if spec.input == ChangelogMode::Retract { "every row" } else { "a count" };
-                Facts::keeping("Materialize", state).by_order(true)
-            }
-            Self::WindowAssign(window) => Facts::stateless("WindowAssign").windowed(*window),
-            Self::SessionAssign(_) => Facts::keeping("SessionAssign", "rows of open windows"),
-            Self::WindowAggregate(spec) => {
-                let half = match spec.phase {
-                    AggregatePhase::Local => Facts::stateless("LocalWindowAggregate"),
-                    _ => Facts::keeping("WindowAggregate", "open windows"),
-                };
-                half.windowed(spec.window).aggregating(&spec.aggregates)
-            }
-            Self::GroupAggregate(spec) => {
-                Facts::keeping("GroupAggregate", "every key").aggregating(&spec.aggregates)
-            }
-            Self::WindowJoin(_) => Facts::join("WindowJoin", "rows of open windows"),
-            Self::IntervalJoin(_) => Facts::join("IntervalJoin", "rows within the interval"),
-            Self::ChangelogJoin(_) => Facts::join("ChangelogJoin", "every row"),
-            Self::LookupJoin(_) => {
-                Facts { shows_order: None, ..Facts::join("LookupJoin", "the table") }
-            }
-            Self::TopN(spec) if spec.window.is_some() => Facts::keeping("TopN", "open windows"),
-            Self::TopN(spec) => {
-                let is_short =
-                    spec.input == ChangelogMode::AppendOnly && spec.ranking == Ranking::RowNumber;
-                Facts::keeping("TopN", first_or_all(is_short))
-            }
-            Self::OverAggregate(_) => Facts::keeping("OverAggregate", "every row"),
-            Self::RunningAggregate(spec) => {
-                Facts::keeping("RunningAggregate", "a frame of every key")
-                    .by_order(spec.order_by.is_empty())
-            }
-            Self::Limit(_) => Facts::keeping("Limit", "a count").by_order(true),
-            Self::Sort(spec) => Facts::keeping("Sort", first_or_all(spec.count < u64::MAX)),
-        }
     }
 }
 

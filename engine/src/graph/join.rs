@@ -1,41 +1,54 @@
-//! Joins of streams that nothing bounds, and with tables.
+//! What all joins have.
 
-use std::sync::Arc;
-use std::time::Duration;
-
+use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
-use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::PhysicalExprRef;
 
-use super::ChangelogMode;
+use super::OperatorNode;
+use super::check::check_columns;
+use super::fields::variants;
+use super::words::{optional, terse};
+use crate::Result;
+use crate::wording::expression_sql;
 
-/// Output columns: the left ones, then the right ones; for semi and anti joins only one side's.
-/// `filter` is over left ++ right columns whatever the join type.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ChangelogJoinSpec {
-    /// Inner, outer, semi or anti.
-    pub join_type: JoinType,
-    /// Indices of the equal columns as (left, right); without any, all rows are in one subtask.
-    pub on: Vec<(usize, usize)>,
-    /// Whether nulls are equal: IS NOT DISTINCT FROM.
-    pub equal_nulls: bool,
-    /// What else must hold.
-    pub filter: Option<Arc<dyn PhysicalExpr>>,
-    /// Whether left and right rows are taken back. Those that are not cost less state.
-    pub inputs: [ChangelogMode; 2],
-    /// Times to live of left and right rows in place of the job's; zero is for ever.
-    pub ttl: [Option<Duration>; 2],
+variants!(JoinType {
+    Inner,
+    Left,
+    Right,
+    Full,
+    LeftSemi,
+    RightSemi,
+    LeftAnti,
+    RightAnti,
+    LeftMark,
+    RightMark
+});
+
+/// Which rows are partners.
+pub(super) struct Condition<'a> {
+    pub(super) on: &'a [(usize, usize)],
+    pub(super) filter: Option<&'a PhysicalExprRef>,
 }
 
-/// The input port of a LookupJoin at which its table is read, to its end and first.
-pub(crate) const LOOKUP_TABLE: usize = 1;
+impl Condition<'_> {
+    pub(super) fn check(&self, node: &OperatorNode) -> Result<()> {
+        let (left, right): (Vec<_>, Vec<_>) = self.on.iter().copied().unzip();
+        check_columns(&left, &node.inputs[0], "a left key of a join")?;
+        check_columns(&right, &node.inputs[1], "a right key of a join")
+    }
 
-/// Output columns: the stream's (left), then the table's.
-#[derive(Debug, Clone, PartialEq)]
-pub struct LookupJoinSpec {
-    /// Inner or left.
-    pub join_type: JoinType,
-    /// Indices of the equal columns as (stream, table).
-    pub on: Vec<(usize, usize)>,
-    /// What else must hold, over stream ++ table columns.
-    pub filter: Option<Arc<dyn PhysicalExpr>>,
+    pub(super) fn explain(&self, inputs: &[SchemaRef]) -> String {
+        let all: Vec<_> = self.keys(inputs, " = ").chain(self.filter.map(expression_sql)).collect();
+        if all.is_empty() { "true".to_owned() } else { all.join(" AND ") }
+    }
+
+    pub(super) fn signature(&self, inputs: &[SchemaRef]) -> [String; 2] {
+        [terse(self.keys(inputs, "=")), optional(self.filter)]
+    }
+
+    fn keys(&self, inputs: &[SchemaRef], equal: &str) -> impl Iterator<Item = String> {
+        self.on.iter().map(move |(left, right)| {
+            format!("{}{equal}{}", inputs[0].field(*left).name(), inputs[1].field(*right).name())
+        })
+    }
 }

@@ -1,26 +1,119 @@
-//! The operators that there are.
+//! The operators that there are: each is a file here, which says all that others know of it, and a line below.
 
-use std::sync::Arc;
+mod changelog_encode;
+mod changelog_join;
+mod filter;
+mod final_window_aggregate;
+mod group_aggregate;
+mod interval_join;
+mod limit;
+mod local_window_aggregate;
+mod lookup_join;
+mod materialize;
+mod over_aggregate;
+mod project;
+mod running_aggregate;
+mod session_assign;
+mod sort;
+mod top_n;
+mod unnest;
+mod window_aggregate;
+mod window_assign;
+mod window_join;
 
-use datafusion::physical_expr::PhysicalExpr;
+use std::ops::Deref;
 
-use super::{
-    ChangelogJoinSpec, GroupAggregateSpec, IntervalJoinSpec, LimitSpec, LookupJoinSpec,
-    MaterializeSpec, OverAggregateSpec, RunningAggregateSpec, SessionAssignSpec, SortSpec,
-    TopNSpec, UnnestSpec, WindowAggregateSpec, WindowJoinSpec, WindowSpec,
-};
+use arrow::datatypes::SchemaRef;
 
-/// What an operator does. Expressions and column indices refer to its input's columns.
-#[derive(Debug, Clone, PartialEq)]
-pub enum OperatorSpec {
+pub use self::changelog_encode::ChangelogEncodeSpec;
+pub use self::changelog_join::ChangelogJoinSpec;
+pub use self::filter::FilterSpec;
+pub use self::final_window_aggregate::FinalWindowAggregateSpec;
+pub use self::group_aggregate::GroupAggregateSpec;
+pub use self::interval_join::IntervalJoinSpec;
+pub use self::limit::LimitSpec;
+pub use self::local_window_aggregate::LocalWindowAggregateSpec;
+pub(crate) use self::lookup_join::LOOKUP_TABLE;
+pub use self::lookup_join::LookupJoinSpec;
+pub use self::materialize::MaterializeSpec;
+pub use self::over_aggregate::{OverAggregateSpec, OverCall};
+pub use self::project::ProjectSpec;
+pub use self::running_aggregate::{RunningAggregateSpec, RunningCall, RunningFrame};
+pub use self::session_assign::SessionAssignSpec;
+pub use self::sort::SortSpec;
+pub use self::top_n::{Ranking, TopNSpec};
+pub use self::unnest::UnnestSpec;
+pub use self::window_aggregate::WindowAggregateSpec;
+pub use self::window_join::WindowJoinSpec;
+use super::fields::{Fields, Reader, Value, unknown};
+use super::{Facts, OperatorNode, WindowSpec};
+use crate::Result;
+
+/// What is known of an operator before it runs. No method has a default, so that forgetting one does not compile.
+pub trait Spec {
+    /// Returns what holds of it.
+    fn facts(&self) -> Facts;
+
+    /// Checks it against the columns of its node, which has as many inputs as it needs. The methods below rely on it.
+    ///
+    /// # Errors
+    /// `Invalid` with what does not fit.
+    fn check(&self, node: &OperatorNode) -> Result<()>;
+
+    /// Says what it does, as EXPLAIN does behind its name.
+    fn explain(&self, inputs: &[SchemaRef]) -> String;
+
+    /// Returns the words that its id is made of: what makes a difference to what is kept, and nothing else.
+    ///
+    /// They are not those of EXPLAIN, which may be said better one day: operators have to find their state again in
+    /// whatever release. A test holds the ids of some queries fast.
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String>;
+}
+
+macro_rules! operators {
+    ($($(#[$doc:meta])* $name:ident($spec:ty),)*) => {
+        /// What an operator does. Expressions and column indices refer to its input's columns.
+        #[derive(Debug, Clone, PartialEq)]
+        pub enum OperatorSpec {
+            $($(#[$doc])* $name($spec),)*
+        }
+
+        impl Deref for OperatorSpec {
+            type Target = dyn Spec;
+
+            fn deref(&self) -> &Self::Target {
+                match self {
+                    $(Self::$name(spec) => spec,)*
+                }
+            }
+        }
+
+        impl Fields for OperatorSpec {
+            fn write(&self, values: &mut Vec<Value>) {
+                match self {
+                    $(Self::$name(spec) => spec.write_as(stringify!($name), values),)*
+                }
+            }
+
+            fn read(reader: &mut Reader<'_>) -> Result<Self> {
+                match String::read(reader)?.as_str() {
+                    $(stringify!($name) => Fields::read(reader).map(Self::$name),)*
+                    other => Err(unknown(other)),
+                }
+            }
+        }
+    };
+}
+
+operators! {
     /// Computes one output column per expression.
-    Project(Vec<Arc<dyn PhysicalExpr>>),
+    Project(ProjectSpec),
     /// Keeps the rows for which the expression is true.
-    Filter(Arc<dyn PhysicalExpr>),
+    Filter(FilterSpec),
     /// Repeats each row for the elements of its arrays.
     Unnest(UnnestSpec),
-    /// Makes insertions of changes, with their kind as a first column. An update leaves these columns as they are.
-    ChangelogEncode(Vec<usize>),
+    /// Makes insertions of changes, with their kind as a first column.
+    ChangelogEncode(ChangelogEncodeSpec),
     /// Appends values to each row, with which it is also taken back.
     Materialize(MaterializeSpec),
     /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
@@ -29,6 +122,10 @@ pub enum OperatorSpec {
     SessionAssign(SessionAssignSpec),
     /// Aggregates per window and key, and emits a window when the watermark passes its end.
     WindowAggregate(WindowAggregateSpec),
+    /// Aggregates slices of windows before the exchange, and keeps nothing over a barrier.
+    LocalWindowAggregate(LocalWindowAggregateSpec),
+    /// Puts these together after the exchange.
+    FinalWindowAggregate(FinalWindowAggregateSpec),
     /// Aggregates per key without end, and emits changes.
     GroupAggregate(GroupAggregateSpec),
     /// Joins rows of the same window.

@@ -1,28 +1,14 @@
-//! ORDER BY and LIMIT, and who sees an order that nobody asked for.
+//! What rows are ordered by, and who sees an order that nobody asked for.
 
+use arrow::datatypes::Schema;
 use datafusion::logical_expr::AggregateUDF;
 
+use super::check::check_columns;
+use super::fields::fields;
+use super::words::{list, terse};
 use super::{AggregateCall, JobGraph, SinkTarget};
-use crate::StageId;
 use crate::connector::filesystem::CHANGELOG_MODE;
-
-/// LIMIT and OFFSET of rows that come in any order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LimitSpec {
-    /// How many rows are left out first.
-    pub offset: u64,
-    /// How many rows are passed on after that.
-    pub count: u64,
-}
-
-/// ORDER BY of rows that end.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SortSpec {
-    /// What the rows are sorted by, the first first.
-    pub keys: Vec<SortKey>,
-    /// How many of the first rows are wanted at most.
-    pub count: u64,
-}
+use crate::{Result, StageId};
 
 /// One column that rows are sorted by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +19,31 @@ pub struct SortKey {
     pub descending: bool,
     /// NULLS FIRST.
     pub nulls_first: bool,
+}
+
+fields!(SortKey { column, descending, nulls_first });
+
+pub(super) fn check_order(keys: &[SortKey], rows: &Schema) -> Result<()> {
+    keys.iter().try_for_each(|key| check_columns(&[key.column], rows, "a column to order by"))
+}
+
+pub(super) fn explain_order(keys: &[SortKey], rows: &Schema) -> String {
+    list(keys.iter().map(|key| {
+        let direction = if key.descending { " DESC" } else { "" };
+        let nulls = match (key.nulls_first, key.descending) {
+            (true, true) => " NULLS FIRST",
+            (false, false) => " NULLS LAST",
+            // As they come of themselves.
+            _ => "",
+        };
+        format!("{}{direction}{nulls}", rows.field(key.column).name())
+    }))
+}
+
+pub(super) fn order_signature(keys: &[SortKey], rows: &Schema) -> String {
+    terse(keys.iter().map(|SortKey { column, descending, nulls_first }| {
+        format!("{} {descending} {nulls_first}", rows.field(*column).name())
+    }))
 }
 
 /// Functions whose result does not depend on the order of their input, though they do not say so.

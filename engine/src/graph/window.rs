@@ -1,5 +1,12 @@
 //! Windows of a job graph.
 
+use arrow::datatypes::Schema;
+
+use super::check::check_columns;
+use super::fields::variants;
+use crate::Result;
+use crate::wording::describe_ms;
+
 /// How time is cut into windows. All are `[start, end)`, aligned to the epoch plus `offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
 pub enum Window {
@@ -30,6 +37,45 @@ pub enum Window {
     },
 }
 
+variants!(Window {
+    Tumble { size_ms, offset_ms },
+    Hop { size_ms, slide_ms, offset_ms },
+    Cumulate { size_ms, step_ms, offset_ms },
+});
+
+impl Window {
+    fn signature(self) -> String {
+        match self {
+            Self::Tumble { size_ms, offset_ms } => format!("tumble {size_ms} {offset_ms}"),
+            Self::Hop { size_ms, slide_ms, offset_ms } => {
+                format!("hop {size_ms} {slide_ms} {offset_ms}")
+            }
+            Self::Cumulate { size_ms, step_ms, offset_ms } => {
+                format!("cumulate {size_ms} {step_ms} {offset_ms}")
+            }
+        }
+    }
+}
+
+impl std::fmt::Display for Window {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (name, lengths, offset) = match *self {
+            Self::Tumble { size_ms, offset_ms } => ("Tumble", vec![size_ms], offset_ms),
+            Self::Hop { size_ms, slide_ms, offset_ms } => {
+                ("Hop", vec![slide_ms, size_ms], offset_ms)
+            }
+            Self::Cumulate { size_ms, step_ms, offset_ms } => {
+                ("Cumulate", vec![step_ms, size_ms], offset_ms)
+            }
+        };
+        let mut parts: Vec<String> = lengths.into_iter().map(describe_ms).collect();
+        if offset != 0 {
+            parts.push(format!("offset {}", describe_ms(offset)));
+        }
+        write!(f, "{name}({})", parts.join(", "))
+    }
+}
+
 /// Windows and the time by which rows fall into them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WindowSpec {
@@ -54,4 +100,40 @@ pub enum WindowSpec {
         /// Index of the column of window ends.
         end: usize,
     },
+}
+
+variants!(WindowSpec {
+    EventTime { window, time },
+    ProcessingTime { window },
+    Attached { start, end },
+});
+
+impl WindowSpec {
+    pub(super) fn check_over(self, rows: &Schema) -> Result<()> {
+        match self {
+            Self::EventTime { window, time } => {
+                check_columns(&[time], rows, "an event time").and(window.validate())
+            }
+            Self::ProcessingTime { window } => window.validate(),
+            Self::Attached { start, end } => check_columns(&[start, end], rows, "a window"),
+        }
+    }
+
+    pub(super) fn explain_over(self, rows: &Schema) -> String {
+        let name = |column| rows.field(column).name();
+        match self {
+            Self::EventTime { window, time } => format!("{window} of {}", name(time)),
+            Self::ProcessingTime { window } => format!("{window} of processing time"),
+            Self::Attached { start, end } => format!("window [{}, {})", name(start), name(end)),
+        }
+    }
+
+    pub(super) fn signature_over(self, rows: &Schema) -> String {
+        let name = |column| rows.field(column).name();
+        match self {
+            Self::EventTime { window, time } => format!("{} {}", window.signature(), name(time)),
+            Self::ProcessingTime { window } => format!("{} clock", window.signature()),
+            Self::Attached { start, end } => format!("{}..{}", name(start), name(end)),
+        }
+    }
 }

@@ -22,7 +22,7 @@ use super::window_assign::WindowAssign;
 use super::window_join::WindowJoin;
 use super::{Operator, OperatorContext};
 use crate::Result;
-use crate::graph::{AggregatePhase, OperatorNode, OperatorSpec};
+use crate::graph::{OperatorNode, OperatorSpec};
 
 /// Builds the operator that a node describes, for the subtask of `context`.
 ///
@@ -41,8 +41,11 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
         }
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
         OperatorSpec::SessionAssign(spec) => Box::new(SessionAssign::new(spec, node, context)?),
-        OperatorSpec::WindowAggregate(spec) if spec.phase == AggregatePhase::Local => {
-            Box::new(LocalWindowAggregate::new(spec, node)?)
+        OperatorSpec::LocalWindowAggregate(spec) => {
+            Box::new(LocalWindowAggregate::new(&spec.whole, node)?)
+        }
+        OperatorSpec::FinalWindowAggregate(spec) => {
+            Box::new(WindowAggregate::of_partial(spec, node, context)?)
         }
         OperatorSpec::WindowAggregate(spec) => Box::new(WindowAggregate::new(spec, node, context)?),
         OperatorSpec::GroupAggregate(spec) => Box::new(GroupAggregate::new(spec, node, context)?),

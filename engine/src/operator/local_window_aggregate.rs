@@ -245,15 +245,15 @@ mod tests {
     use super::super::testing::{Harness, call, schema};
     use super::*;
     use crate::OperatorId;
-    use crate::graph::{AggregatePhase, OperatorSpec, Window};
+    use crate::graph::{FinalWindowAggregateSpec, LocalWindowAggregateSpec, OperatorSpec, Window};
 
     const INPUT: &str = "k:text v:float t:ts";
     const OUTPUT: &str =
         "k:text n:int a:float hi:text window_start:ts window_end:ts window_time:ts";
     const HOP: Window = Window::Hop { size_ms: 10, slide_ms: 5, offset_ms: 0 };
 
-    fn node(phase: AggregatePhase, input: &SchemaRef) -> OperatorNode {
-        let spec = WindowAggregateSpec {
+    fn whole() -> WindowAggregateSpec {
+        WindowAggregateSpec {
             window: WindowSpec::EventTime { window: HOP, time: 2 },
             keys: vec![0],
             aggregates: vec![
@@ -261,26 +261,35 @@ mod tests {
                 call("a:float", avg_udaf(), &[("v", 1)]),
                 call("hi:text", max_udaf(), &[("k", 0)]),
             ],
-            phase,
-        };
-        let partial = local_schema(&spec, &schema(INPUT)).unwrap();
-        let output = if spec.phase == AggregatePhase::Local { partial } else { schema(OUTPUT) };
-        let inputs = vec![Arc::clone(input)];
-        OperatorNode {
-            id: OperatorId(1),
-            spec: OperatorSpec::WindowAggregate(spec),
-            inputs,
-            output,
         }
     }
 
-    fn local() -> Harness {
-        Harness::of_node(node(AggregatePhase::Local, &schema(INPUT)), 0, 1)
+    /// Returns the halves before and after the exchange.
+    fn halves(whole: WindowAggregateSpec, output: &str) -> [Harness; 2] {
+        let (rows, partial) = (schema(INPUT), local_schema(&whole, &schema(INPUT)).unwrap());
+        let local = LocalWindowAggregateSpec { whole: whole.clone() };
+        let last = FinalWindowAggregateSpec { rows: rows.clone(), whole };
+        [
+            (OperatorSpec::LocalWindowAggregate(local), rows, partial.clone()),
+            (OperatorSpec::FinalWindowAggregate(last), partial, schema(output)),
+        ]
+        .map(|(spec, input, output)| {
+            Harness::of_node(
+                OperatorNode { id: OperatorId(1), spec, inputs: vec![input], output },
+                0,
+                1,
+            )
+        })
     }
 
-    fn last(partial: &SchemaRef) -> Harness {
-        let phase = AggregatePhase::Final { input: schema(INPUT) };
-        Harness::of_node(node(phase, partial), 0, 1)
+    fn local() -> Harness {
+        let [local, _] = halves(whole(), OUTPUT);
+        local
+    }
+
+    fn last() -> Harness {
+        let [_, last] = halves(whole(), OUTPUT);
+        last
     }
 
     #[test]
@@ -304,7 +313,7 @@ mod tests {
         first.rows("+ a 1 3\n+ a 7 4\n+ b 1 4\n+ a 2 12");
         first.end(0);
         let batches = first.batches();
-        let mut last = last(&batches[0].schema());
+        let mut last = last();
         last.watermark(9);
         for batch in batches {
             last.batch_at(0, batch);
@@ -316,21 +325,10 @@ mod tests {
 
     #[test]
     fn late_rows_are_counted_where_the_query_does_not_count() {
-        let without_count = |phase, input: &SchemaRef| {
-            let mut node = node(phase, input);
-            let OperatorSpec::WindowAggregate(spec) = &mut node.spec else { unreachable!() };
-            spec.aggregates.remove(0);
-            node.output = match &spec.phase {
-                AggregatePhase::Local => local_schema(spec, input).unwrap(),
-                _ => schema("k:text a:float hi:text window_start:ts window_end:ts window_time:ts"),
-            };
-            node
-        };
-        let local = without_count(AggregatePhase::Local, &schema(INPUT));
-        let phase = AggregatePhase::Final { input: schema(INPUT) };
-        let mut last = Harness::of_node(without_count(phase, &local.output), 0, 1);
+        let mut without_count = whole();
+        without_count.aggregates.remove(0);
+        let [mut first, mut last] = halves(without_count, &OUTPUT.replace("n:int ", ""));
         last.watermark(9);
-        let mut first = Harness::of_node(local, 0, 1);
         first.rows("+ a 1 3\n+ a 7 4\n+ b 1 4\n+ a 2 12");
         first.end(0);
         for batch in first.batches() {
@@ -352,8 +350,7 @@ mod tests {
         ) {
             let lines: Vec<(usize, String)> =
                 rows.iter().map(|(k, v, t, to)| (*to, format!("+ k{k} {v} {t}"))).collect();
-            let mut whole =
-                Harness::of_node(node(AggregatePhase::Complete, &schema(INPUT)), 0, 1);
+            let mut whole = Harness::new(OperatorSpec::WindowAggregate(whole()), &[INPUT], OUTPUT);
             let mut firsts = [local(), local()];
             let mut partial = Vec::new();
             let mut rest = lines.as_slice();
@@ -374,7 +371,7 @@ mod tests {
                 first.end(0);
                 partial.extend(first.batches());
             }
-            let mut last = last(&partial[0].schema());
+            let mut last = last();
             for batch in partial {
                 last.batch_at(0, batch);
             }

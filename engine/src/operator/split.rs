@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::local_window_aggregate::local_schema;
 use crate::graph::{
-    AggregatePhase, ChangelogMode, JobGraph, OperatorNode, OperatorSpec, Partitioning, Stage,
-    WindowAggregateSpec, WindowSpec,
+    ChangelogMode, FinalWindowAggregateSpec, JobGraph, LocalWindowAggregateSpec, OperatorNode,
+    OperatorSpec, Partitioning, Stage, WindowAggregateSpec, WindowSpec,
 };
 use crate::{OperatorId, Result, StageId};
 
@@ -25,13 +25,12 @@ pub fn split_window_aggregates(graph: &mut JobGraph) -> Result<()> {
         let partial = local_schema(&spec, &input)?;
 
         let node = &mut graph.stages[index].chain[0];
-        let last = AggregatePhase::Final { input: Arc::clone(&input) };
-        node.spec =
-            OperatorSpec::WindowAggregate(WindowAggregateSpec { phase: last, ..spec.clone() });
+        let last = FinalWindowAggregateSpec { rows: Arc::clone(&input), whole: spec.clone() };
+        node.spec = OperatorSpec::FinalWindowAggregate(last);
         node.inputs = vec![Arc::clone(&partial)];
         let operator = node.id;
 
-        let local = WindowAggregateSpec { phase: AggregatePhase::Local, ..spec.clone() };
+        let local = LocalWindowAggregateSpec { whole: spec.clone() };
         for (number, edge) in graph.edges.iter_mut().filter(|edge| edge.to == id).enumerate() {
             edge.schema = Arc::clone(&partial);
             if let Partitioning::Hash(columns) = &mut edge.partitioning {
@@ -39,7 +38,7 @@ pub fn split_window_aggregates(graph: &mut JobGraph) -> Result<()> {
             }
             graph.stages[edge.from.index()].chain.push(OperatorNode {
                 id: local_id(operator, number),
-                spec: OperatorSpec::WindowAggregate(local.clone()),
+                spec: OperatorSpec::LocalWindowAggregate(local.clone()),
                 inputs: vec![Arc::clone(&input)],
                 output: Arc::clone(&partial),
             });
@@ -57,8 +56,7 @@ fn splittable(graph: &JobGraph, id: StageId) -> Option<WindowAggregateSpec> {
     };
     let by_event_time = !matches!(spec.window, WindowSpec::ProcessingTime { .. });
     let plain = |call: &crate::graph::AggregateCall| !call.distinct && call.order_by.is_empty();
-    let splits = spec.phase == AggregatePhase::Complete
-        && by_event_time
+    let splits = by_event_time
         && spec.aggregates.iter().all(plain)
         && graph.inputs(id).next().is_some()
         && graph.inputs(id).all(|edge| {

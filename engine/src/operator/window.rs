@@ -49,7 +49,7 @@ impl Window {
     ///
     /// # Errors
     /// `Invalid` where a length is not positive or not a multiple of what it must be.
-    pub(super) fn validate(self) -> Result<()> {
+    pub(crate) fn validate(self) -> Result<()> {
         let (size_ms, part_ms, part) = match self {
             Self::Tumble { size_ms, .. } => (size_ms, size_ms, "size"),
             Self::Hop { size_ms, slide_ms, .. } => (size_ms, slide_ms, "slide"),

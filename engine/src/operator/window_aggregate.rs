@@ -15,7 +15,9 @@ use super::window_clock::WindowClock;
 use super::window_slices::Slices;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{AggregatePhase, OperatorNode, Window, WindowAggregateSpec, WindowSpec};
+use crate::graph::{
+    FinalWindowAggregateSpec, OperatorNode, Window, WindowAggregateSpec, WindowSpec,
+};
 use crate::hash::hash_columns;
 use crate::state::{StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -60,10 +62,10 @@ impl WindowAggregate {
         if let Some(window) = cut(spec.window) {
             window.validate()?;
         }
-        let grouping = Grouping::new(&spec.keys, &spec.aggregates, spec.rows(&node.inputs[0]))?;
+        let grouping = Grouping::new(&spec.keys, &spec.aggregates, &node.inputs[0])?;
         Ok(Self {
             window: spec.window,
-            merges: matches!(spec.phase, AggregatePhase::Final { .. }),
+            merges: false,
             slices: Slices::new(grouping),
             pending: BTreeSet::new(),
             passed: Passed::new(context),
@@ -77,6 +79,19 @@ impl WindowAggregate {
             schema: Arc::clone(&node.output),
             key_group_count: context.key_group_count,
         })
+    }
+
+    /// Makes the half after the exchange.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub(super) fn of_partial(
+        spec: &FinalWindowAggregateSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let whole = OperatorNode { inputs: vec![Arc::clone(&spec.rows)], ..node.clone() };
+        Ok(Self { merges: true, ..Self::new(&spec.whole, &whole, context)? })
     }
 
     fn add(&mut self, batch: Batch, now: TimestampMs) -> Result<()> {

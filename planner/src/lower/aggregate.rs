@@ -11,8 +11,7 @@ use datafusion::physical_expr::expressions::{Column, binary, lit};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use rainstorm_engine::function::aggregate_name;
 use rainstorm_engine::graph::{
-    AggregateCall, AggregatePhase, ChangelogMode, GroupAggregateSpec, OperatorSpec,
-    WindowAggregateSpec, WindowSpec,
+    AggregateCall, ChangelogMode, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec, WindowSpec,
 };
 use rainstorm_engine::wording::with_sql_types;
 
@@ -189,7 +188,6 @@ impl Lowering<'_> {
             window: spec,
             keys: keys.clone(),
             aggregates: calls.clone(),
-            phase: AggregatePhase::Complete,
         });
         let node =
             self.keyed(&input, spec, keys, &calls, &window_fields(), ChangelogMode::AppendOnly)?;

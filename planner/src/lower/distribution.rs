@@ -2,14 +2,11 @@
 //! knows nothing of how lowering came to it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use datafusion::common::{JoinType, internal_err};
+use datafusion::common::internal_err;
 use datafusion::error::Result;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::Column;
 use rainstorm_engine::graph::{
-    AggregatePhase, ChangelogMode, JobGraph, OperatorNode, OperatorSpec, Partitioning, SinkSpec,
+    ChangelogMode, Facts, JobGraph, Needs, OperatorNode, Origins, Partitioning, SinkSpec,
     SinkTarget, Stage,
 };
 
@@ -102,68 +99,32 @@ fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Together]) -> Vec<Togeth
 
 /// Returns where an operator's rows are; `None` where those that it takes are not together.
 fn passed(operator: &OperatorNode, ports: &[Together]) -> Option<Together> {
-    let first = ports.first()?.clone();
-    let grouped = |keys: &[usize]| first.has_equal(keys).then(|| first.clone().moved(&some(keys)));
-    match &operator.spec {
-        OperatorSpec::Project(exprs) => {
-            let column =
-                |expr: &Arc<dyn PhysicalExpr>| expr.downcast_ref::<Column>().map(Column::index);
-            Some(first.moved(&exprs.iter().map(column).collect::<Vec<_>>()))
+    let (first, Facts { needs, origins, .. }) = (ports.first()?, operator.spec.facts());
+    let is_met = match needs {
+        Needs::Nothing => true,
+        Needs::Keys(keys) => first.has_equal(&keys),
+        Needs::Partners(on) => are_partners_together(ports, &on),
+        Needs::WholeTable => matches!(ports.get(1)?, Together::All | Together::Everywhere),
+    };
+    let from = match origins {
+        Origins::Moved(from) => from,
+        Origins::InPlaceBut(gone) => {
+            let stays = |column| (!gone.contains(&column)).then_some(column);
+            (0..operator.inputs[0].fields().len()).map(stays).collect()
         }
-        OperatorSpec::Filter(_) | OperatorSpec::WindowAssign(_) => Some(first),
-        OperatorSpec::Unnest(spec) => {
-            let stays = |column| (!spec.arrays.contains(&column)).then_some(column);
-            Some(first.moved(&(0..operator.output.fields().len()).map(stays).collect::<Vec<_>>()))
-        }
-        OperatorSpec::ChangelogEncode(_) => Some(first.moved(&[])),
-        OperatorSpec::Limit(_) | OperatorSpec::Sort(_) => (first == Together::All).then_some(first),
-        // Its columns stay where they are.
-        OperatorSpec::SessionAssign(spec) => first.has_equal(&spec.keys).then_some(first),
-        OperatorSpec::OverAggregate(spec) => first.has_equal(&spec.keys).then_some(first),
-        OperatorSpec::RunningAggregate(spec) => first.has_equal(&spec.keys).then_some(first),
-        OperatorSpec::Materialize(spec) => first.has_equal(&spec.keys).then_some(first),
-        OperatorSpec::TopN(spec) => first.has_equal(&spec.keys).then_some(first),
-        OperatorSpec::GroupAggregate(spec) => grouped(&spec.keys),
-        OperatorSpec::WindowAggregate(spec) => match spec.phase {
-            AggregatePhase::Complete => grouped(&spec.keys),
-            AggregatePhase::Local => Some(first.moved(&some(&spec.keys))),
-            // Its keys come first.
-            AggregatePhase::Final { .. } => grouped(&(0..spec.keys.len()).collect::<Vec<_>>()),
-        },
-        OperatorSpec::WindowJoin(spec) => joined(ports, &spec.on, spec.join_type),
-        OperatorSpec::IntervalJoin(spec) => joined(ports, &spec.on, spec.join_type),
-        OperatorSpec::ChangelogJoin(spec) => joined(ports, &spec.on, spec.join_type),
-        OperatorSpec::LookupJoin(_) => {
-            matches!(ports.get(1)?, Together::All | Together::Everywhere).then_some(first)
-        }
-    }
+    };
+    is_met.then(|| first.clone().moved(&from))
 }
 
-fn some(columns: &[usize]) -> Vec<Option<usize>> {
-    columns.iter().copied().map(Some).collect()
-}
-
-/// Returns where the rows of a join are by its left side, where equal rows of both are together.
-fn joined(ports: &[Together], on: &[(usize, usize)], join_type: JoinType) -> Option<Together> {
+fn are_partners_together(ports: &[Together], on: &[(usize, usize)]) -> bool {
     match ports {
-        [Together::All, Together::All] => Some(Together::All),
+        [Together::All, Together::All] => true,
         [Together::Equal(left), Together::Equal(right)] if left.len() == right.len() => {
-            let is_compared = |(left, right): (&Vec<usize>, &Vec<usize>)| {
+            left.iter().zip(right).all(|(left, right)| {
                 on.iter().any(|(one, other)| left.contains(one) && right.contains(other))
-            };
-            let fits = left.iter().zip(right).all(is_compared);
-            let keeps_left = matches!(
-                join_type,
-                JoinType::Inner
-                    | JoinType::Left
-                    | JoinType::LeftSemi
-                    | JoinType::LeftAnti
-                    | JoinType::LeftMark
-            );
-            let leaves = if keeps_left { Together::Equal(left.clone()) } else { Together::Nowhere };
-            fits.then_some(leaves)
+            })
         }
-        _ => None,
+        _ => false,
     }
 }
 

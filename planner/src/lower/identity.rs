@@ -11,7 +11,6 @@ use arrow::datatypes::SchemaRef;
 use rainstorm_engine::OperatorId;
 
 use super::flow::{FlowId, FlowKind, FlowNode, Port};
-use super::signature;
 
 /// Computes the ids of all nodes, each of which comes after its inputs.
 pub(super) fn ids(nodes: &[FlowNode]) -> Vec<OperatorId> {
@@ -92,7 +91,7 @@ fn signature_of(node: &FlowNode, nodes: &[FlowNode]) -> String {
         FlowKind::Operator(spec) => {
             let first = |port: &Port| port.from.first().map(|input| nodes[input.0].schema.clone());
             let inputs: Vec<SchemaRef> = node.ports.iter().filter_map(first).collect();
-            signature::of_operator(spec, &inputs)
+            spec.signature(&inputs).join("; ")
         }
     }
 }

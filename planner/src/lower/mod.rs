@@ -13,7 +13,7 @@ mod over;
 mod relation;
 mod scan;
 mod session;
-mod signature;
+
 mod sink;
 mod site;
 mod sort;

@@ -6,11 +6,11 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan, Volatility};
 use rainstorm_engine::graph::ChangelogMode;
 use sqlparser::tokenizer::Span;
 
+use super::Derived;
 use super::join::{JoinMethod, as_of};
 use super::nodes::{TemporalTable, WindowTable, describe_cut, node_of};
 use super::property::{OutputWatermark, Properties};
 use super::rules::column_of;
-use super::{Derived, describe_window};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 
 /// Checks a plan whose subqueries have become joins.
@@ -95,7 +95,7 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
     if known.is_some_and(|known| known.above_watermark().is_some()) {
         return Ok(());
     }
-    let window = describe_window(&table.window);
+    let window = table.window;
     let message = format!("{window} over {time}, whose rows come behind the watermark");
     Err(fail(
         SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message)

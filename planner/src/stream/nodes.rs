@@ -253,7 +253,7 @@ impl UserDefinedLogicalNodeCore for WindowTable {
     }
 
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", describe_window(&self.window))?;
+        write!(f, "{}", self.window)?;
         match &self.time {
             Some(time) => write!(f, " of {time}"),
             None => write!(f, " of processing time"),
@@ -313,23 +313,7 @@ impl UserDefinedLogicalNodeCore for TemporalTable {
 /// Returns how a window is cut as people read it.
 pub(crate) fn describe_cut(cut: &Cut) -> String {
     match cut {
-        Cut::Even(window) => describe_window(window),
+        Cut::Even(window) => window.to_string(),
         Cut::Session { gap_ms } => format!("Session({})", describe_ms(*gap_ms)),
     }
-}
-
-/// Returns a window as people read it: `Tumble(10 s)`.
-pub(crate) fn describe_window(window: &Window) -> String {
-    let (name, lengths, offset) = match *window {
-        Window::Tumble { size_ms, offset_ms } => ("Tumble", vec![size_ms], offset_ms),
-        Window::Hop { size_ms, slide_ms, offset_ms } => ("Hop", vec![slide_ms, size_ms], offset_ms),
-        Window::Cumulate { size_ms, step_ms, offset_ms } => {
-            ("Cumulate", vec![step_ms, size_ms], offset_ms)
-        }
-    };
-    let mut parts: Vec<String> = lengths.into_iter().map(describe_ms).collect();
-    if offset != 0 {
-        parts.push(format!("offset {}", describe_ms(offset)));
-    }
-    format!("{name}({})", parts.join(", "))
 }

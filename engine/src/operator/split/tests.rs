@@ -45,7 +45,6 @@ fn graph(distinct: bool, parallelism: usize) -> JobGraph {
         window: WindowSpec::EventTime { window, time: 2 },
         keys: vec![1],
         aggregates: vec![count],
-        phase: AggregatePhase::Complete,
     };
     let node = OperatorNode {
         id: OperatorId(7),
@@ -72,21 +71,20 @@ fn graph(distinct: bool, parallelism: usize) -> JobGraph {
     }
 }
 
-fn phases(graph: &JobGraph) -> Vec<&AggregatePhase> {
-    let nodes = graph.stages.iter().flat_map(|stage| &stage.chain);
-    let phase = |node| match node {
-        &OperatorNode { spec: OperatorSpec::WindowAggregate(ref spec), .. } => &spec.phase,
-        _ => panic!("another operator"),
+fn phases(graph: &JobGraph) -> Vec<&'static str> {
+    let phase = |node: &OperatorNode| match node.spec {
+        OperatorSpec::LocalWindowAggregate(_) => "local",
+        OperatorSpec::FinalWindowAggregate(_) => "final",
+        _ => "whole",
     };
-    nodes.map(phase).collect()
+    graph.stages.iter().flat_map(|stage| &stage.chain).map(phase).collect()
 }
 
 #[test]
 fn each_sender_gets_a_half() {
     let mut graph = graph(false, 2);
     split_window_aggregates(&mut graph).unwrap();
-    let last = AggregatePhase::Final { input: schema("v:int k:text t:ts") };
-    assert_eq!(phases(&graph), [&AggregatePhase::Local, &AggregatePhase::Local, &last]);
+    assert_eq!(phases(&graph), ["local", "local", "final"]);
     assert_ne!(graph.stages[0].chain[0].id, graph.stages[1].chain[0].id);
     for edge in &graph.edges {
         assert_eq!(edge.partitioning, Partitioning::Hash(vec![0]));
@@ -102,14 +100,14 @@ fn each_sender_gets_a_half() {
 fn what_does_not_pay_is_left_whole() {
     for mut graph in [graph(true, 2), graph(false, 1)] {
         split_window_aggregates(&mut graph).unwrap();
-        assert_eq!(phases(&graph), [&AggregatePhase::Complete]);
+        assert_eq!(phases(&graph), ["whole"]);
     }
     let mut shared = graph(false, 2);
     let mut edge = shared.edges[0].clone();
     edge.to = StageId(1);
     shared.edges.push(edge);
     split_window_aggregates(&mut shared).unwrap();
-    assert_eq!(phases(&shared), [&AggregatePhase::Complete]);
+    assert_eq!(phases(&shared), ["whole"]);
 }
 
 const BID: &str = "auction:int price:float t:ts";
@@ -175,7 +173,6 @@ fn job(window: Window, parallelism: usize) -> JobGraph {
             call("hi:float", max_udaf(), &[("price", 1)]),
             call("a:float", avg_udaf(), &[("price", 1)]),
         ],
-        phase: AggregatePhase::Complete,
     };
     let node = OperatorNode {
         id: OperatorId(7),

@@ -22,8 +22,7 @@ fn count_and_sum() -> Vec<AggregateCall> {
 }
 
 fn over(window: WindowSpec, aggregates: Vec<AggregateCall>, output: &str) -> Harness {
-    let spec =
-        WindowAggregateSpec { window, keys: vec![0], aggregates, phase: AggregatePhase::Complete };
+    let spec = WindowAggregateSpec { window, keys: vec![0], aggregates };
     Harness::new(OperatorSpec::WindowAggregate(spec), &[INPUT], output)
 }
 
@@ -199,22 +198,21 @@ fn a_window_fires_once_for_each_key_though_subtasks_were_not_equally_far() {
             window: WindowSpec::EventTime { window: HOP, time: 1 },
             keys: vec![0],
             aggregates: vec![call("n:int", count_udaf(), &[])],
-            phase: AggregatePhase::Complete,
         };
         let output = "k:int n:int window_start:ts window_end:ts window_time:ts";
         let input = schema("k:int t:ts");
         let (spec, columns) = if phase == "complete" {
-            (spec, "k:int t:ts")
+            (OperatorSpec::WindowAggregate(spec), "k:int t:ts")
         } else {
-            let phase = AggregatePhase::Final { input };
-            (WindowAggregateSpec { phase, ..spec }, "k:int n:int start:ts end:ts")
+            let last = FinalWindowAggregateSpec { rows: input, whole: spec };
+            (OperatorSpec::FinalWindowAggregate(last), "k:int n:int start:ts end:ts")
         };
         // A row of each key at 7: in the windows from 0 to 10 and from 5 to 15.
         let row = |key: i64| match phase {
             "complete" => format!("+ {key} 7\n"),
             _ => format!("+ {key} 1 5 10\n"),
         };
-        let test = Harness::new(OperatorSpec::WindowAggregate(spec), &[columns], output);
+        let test = Harness::new(spec, &[columns], output);
         let mut state = vec![];
         for (subtask, watermark) in [(0, 5), (1, 9)] {
             let mut running = test.restored(&[], subtask, 2);
@@ -241,7 +239,6 @@ fn what_was_late_is_late_after_a_restore_for_the_keys_of_each_subtask() {
         window: WindowSpec::EventTime { window: TUMBLE, time: 1 },
         keys: vec![0],
         aggregates: vec![call("n:int", count_udaf(), &[])],
-        phase: AggregatePhase::Complete,
     };
     let output = "k:int n:int window_start:ts window_end:ts window_time:ts";
     let test = Harness::new(OperatorSpec::WindowAggregate(spec), &["k:int t:ts"], output);
@@ -264,7 +261,6 @@ fn attached_windows_fire_by_their_own_end() {
         window: WindowSpec::Attached { start: 1, end: 2 },
         keys: vec![],
         aggregates: vec![call("n:int", max_udaf(), &[("n", 0)])],
-        phase: AggregatePhase::Complete,
     };
     let output = "n:int window_start:ts window_end:ts window_time:ts";
     let spec = OperatorSpec::WindowAggregate(spec);
@@ -395,7 +391,6 @@ fn lists(window: Window) -> Harness {
         window: WindowSpec::EventTime { window, time: 2 },
         keys: vec![],
         aggregates: vec![list],
-        phase: AggregatePhase::Complete,
     };
     let windows = schema("window_start:ts window_end:ts window_time:ts");
     let mut fields = vec![Arc::new(field)];
