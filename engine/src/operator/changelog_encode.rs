@@ -25,10 +25,6 @@ impl ChangelogEncode {
 }
 
 impl Transform for ChangelogEncode {
-    fn name(&self) -> &'static str {
-        "ChangelogEncode"
-    }
-
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let kinds = row_kinds(batch.rows(), batch.weights(), Some(&self.key))?;
         let kinds = StringViewArray::from_iter_values(kinds.into_iter().map(RowKind::symbol));

@@ -12,7 +12,7 @@ use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogJoinSpec, OperatorNode};
 use crate::state::pages::Pages;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -329,10 +329,6 @@ fn only(batch: &Batch, weight: i8) -> Result<Batch> {
 }
 
 impl Operator for ChangelogJoin {
-    fn name(&self) -> &'static str {
-        "ChangelogJoin"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -397,6 +393,10 @@ impl Operator for ChangelogJoin {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -414,12 +414,8 @@ impl Operator for ChangelogJoin {
         self.sides.iter().map(Kept::memory_bytes).sum()
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

@@ -23,10 +23,6 @@ impl Filter {
 }
 
 impl Transform for Filter {
-    fn name(&self) -> &'static str {
-        "Filter"
-    }
-
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let mask = self
             .predicate

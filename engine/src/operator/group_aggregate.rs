@@ -18,7 +18,7 @@ use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
-use crate::state::{PIECE_BYTES, StateReader, StateWriter};
+use crate::state::{Counts, PIECE_BYTES, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -271,10 +271,6 @@ impl GroupAggregate {
 }
 
 impl Operator for GroupAggregate {
-    fn name(&self) -> &'static str {
-        "GroupAggregate"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -381,6 +377,10 @@ impl Operator for GroupAggregate {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -419,12 +419,8 @@ impl Operator for GroupAggregate {
             + self.before.memory_bytes()
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

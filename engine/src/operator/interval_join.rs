@@ -18,7 +18,7 @@ use super::passed::Passed;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{IntervalJoinSpec, OperatorNode};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -295,10 +295,6 @@ impl Slice {
 }
 
 impl Operator for IntervalJoin {
-    fn name(&self) -> &'static str {
-        "IntervalJoin"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -353,6 +349,10 @@ impl Operator for IntervalJoin {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -386,12 +386,8 @@ impl Operator for IntervalJoin {
         self.sides.iter().flat_map(BTreeMap::values).map(Slice::memory_bytes).sum()
     }
 
-    fn late_rows(&self) -> u64 {
-        self.late_rows
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, ..Counts::default() }
     }
 }
 

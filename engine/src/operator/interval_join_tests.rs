@@ -73,7 +73,7 @@ fn late_rows_are_dropped_and_counted() {
     test.watermark(95);
     test.rows_at(1, "+ 1 2 95 0\n + 1 3 96 0\n + ~ 4 95 0\n + 1 5 ~ 0");
     test.expect("+ 1 1 100 0 1 3 96 0");
-    assert_eq!(test.operator().late_rows(), 2);
+    assert_eq!(test.operator().counts().late_rows, 2);
 }
 
 #[test]
@@ -93,7 +93,11 @@ fn what_was_late_is_late_after_a_restore_and_nothing_else_at_any_parallelism() {
             restored.watermark(50);
             restored.rows_at(1, &format!("+ {key} 3 95 0\n + {key} 4 96 0"));
             restored.expect(&format!("+ {key} 2 96 0 {key} 4 96 0"));
-            assert_eq!(restored.operator().late_rows(), 2, "from {before} to {after} subtasks");
+            assert_eq!(
+                restored.operator().counts().late_rows,
+                2,
+                "from {before} to {after} subtasks"
+            );
         }
     }
 }
@@ -116,7 +120,7 @@ fn subtasks_that_were_not_equally_far_stay_so_when_one_goes_on_for_them() {
     merged.rows_at(1, &format!("+ {slow} 2 100 0\n + {fast} 2 100 0"));
     merged.rows_at(0, &format!("+ {slow} 3 101 0\n + {fast} 3 101 0"));
     merged.expect(&format!("+ {slow} 1 100 0 {slow} 2 100 0\n + {slow} 3 101 0 {slow} 2 100 0"));
-    assert_eq!(merged.operator().late_rows(), 2);
+    assert_eq!(merged.operator().counts().late_rows, 2);
     merged.watermark(i64::MAX);
     merged.expect("");
 }
@@ -164,7 +168,7 @@ fn times_of_different_units_are_compared_exactly() {
     assert_eq!(found, 1);
     // A row half a millisecond above the watermark is not late.
     test.watermark(1000);
-    assert_eq!(test.operator().late_rows(), 0);
+    assert_eq!(test.operator().counts().late_rows, 0);
 }
 
 use arrow::array::Array;
@@ -207,7 +211,7 @@ fn run(spec: IntervalJoinSpec, case: &compare::Case, seed: u64, restores: bool) 
     }
     for test in &mut tests {
         test.end(1);
-        assert_eq!(test.operator().late_rows(), 0);
+        assert_eq!(test.operator().counts().late_rows, 0);
         lines.extend(test.lines());
     }
     lines.sort();

@@ -7,6 +7,7 @@ use super::OperatorContext;
 use super::join::keys::hash_keys;
 use super::passed::Passed;
 use super::window::milliseconds;
+use crate::state::Counts;
 use crate::{Error, Result};
 
 /// Tells rows that are in time from others, by a column of times.
@@ -15,19 +16,12 @@ pub(super) struct Lateness {
     pub(super) time: usize,
     /// The latest value of that column that is late.
     pub(super) passed: Passed,
-    pub(super) late_rows: u64,
-    pub(super) untimed_rows: u64,
+    pub(super) counts: Counts,
 }
 
 impl Lateness {
     pub(super) fn new(keys: &[usize], time: usize, context: &OperatorContext) -> Self {
-        Self {
-            keys: keys.to_vec(),
-            time,
-            passed: Passed::new(context),
-            late_rows: 0,
-            untimed_rows: 0,
-        }
+        Self { keys: keys.to_vec(), time, passed: Passed::new(context), counts: Counts::default() }
     }
 
     /// Returns the rows that are in time.
@@ -37,8 +31,8 @@ impl Lateness {
         let passed = |row: usize| self.passed.for_hash(hashes.get(row).copied().unwrap_or(0));
         let in_time: BooleanArray =
             times.iter().enumerate().map(|(row, time)| Some(time? > passed(row))).collect();
-        self.late_rows += in_time.false_count() as u64;
-        self.untimed_rows += times.null_count() as u64;
+        self.counts.late_rows += in_time.false_count() as u64;
+        self.counts.untimed_rows += times.null_count() as u64;
         filter_record_batch(rows, &in_time)
             .map_err(|error| Error::compute("leave out late rows", error))
     }

@@ -9,7 +9,7 @@ use super::window_slices::numbers;
 use super::{Operator, Output};
 use crate::batch::Batch;
 use crate::graph::LimitSpec;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -39,10 +39,6 @@ impl Limit {
 }
 
 impl Operator for Limit {
-    fn name(&self) -> &'static str {
-        "Limit"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -90,6 +86,10 @@ impl Operator for Limit {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         self.taken == self.enough()
     }
@@ -113,12 +113,8 @@ impl Operator for Limit {
         0
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

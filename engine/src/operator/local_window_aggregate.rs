@@ -16,7 +16,7 @@ use super::window_slices::Slices;
 use super::{Operator, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{AggregateCall, OperatorNode, WindowAggregateSpec, WindowSpec};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -156,10 +156,6 @@ impl LocalWindowAggregate {
 }
 
 impl Operator for LocalWindowAggregate {
-    fn name(&self) -> &'static str {
-        "LocalWindowAggregate"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -210,6 +206,10 @@ impl Operator for LocalWindowAggregate {
         self.send_until(TimestampMs::MAX, out)
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -226,12 +226,8 @@ impl Operator for LocalWindowAggregate {
         self.slices.memory_bytes()
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        self.untimed_rows
+    fn counts(&self) -> Counts {
+        Counts { untimed_rows: self.untimed_rows, ..Counts::default() }
     }
 }
 
@@ -320,7 +316,7 @@ mod tests {
         }
         last.end(0);
         last.expect("+ a 1 2.0 a 5 15 14\n+ a 1 2.0 a 10 20 19");
-        assert_eq!(last.operator().late_rows(), 3);
+        assert_eq!(last.operator().counts().late_rows, 3);
     }
 
     #[test]
@@ -334,7 +330,7 @@ mod tests {
         for batch in first.batches() {
             last.batch_at(0, batch);
         }
-        assert_eq!(last.operator().late_rows(), 3);
+        assert_eq!(last.operator().counts().late_rows, 3);
     }
 
     proptest! {

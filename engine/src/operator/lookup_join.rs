@@ -13,7 +13,7 @@ use super::join::table::Table;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -145,10 +145,6 @@ fn weights_at(batch: &Batch, rows: &[u32]) -> Result<Option<Int8Array>> {
 }
 
 impl Operator for LookupJoin {
-    fn name(&self) -> &'static str {
-        "LookupJoin"
-    }
-
     fn accepts(&self, port: usize) -> bool {
         port == TABLE || self.is_complete
     }
@@ -198,6 +194,10 @@ impl Operator for LookupJoin {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -237,12 +237,8 @@ impl Operator for LookupJoin {
         self.table.sealed_bytes()
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

@@ -17,7 +17,7 @@ use crate::hash::{hash_columns, key_group};
 use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::Pages;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -162,10 +162,6 @@ fn failed(error: ArrowError) -> Error {
 }
 
 impl Operator for Materialize {
-    fn name(&self) -> &'static str {
-        "Materialize"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -218,6 +214,10 @@ impl Operator for Materialize {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -257,12 +257,8 @@ impl Operator for Materialize {
         self.table.memory_bytes() + self.copies.memory_bytes() + self.values_bytes
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

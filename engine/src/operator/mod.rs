@@ -41,6 +41,7 @@ mod window_clock;
 mod window_join;
 mod window_slices;
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +49,7 @@ use std::time::Duration;
 use crate::Result;
 use crate::batch::Batch;
 use crate::memory::{Hold, MemoryBudget};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 pub use build::build;
 pub use split::split_window_aggregates;
@@ -58,9 +59,6 @@ pub use split::split_window_aggregates;
 /// The trait has no defaulted methods on purpose: an operator that forgets its state must not
 /// compile. Those without state implement [`Transform`] instead.
 pub trait Operator: Send {
-    /// Returns the operator's name, the same in EXPLAIN, metrics and logs.
-    fn name(&self) -> &'static str;
-
     /// Tells whether rows of `port` may be delivered now. While it is false, the task leaves them
     /// in their channels.
     fn accepts(&self, port: usize) -> bool;
@@ -109,6 +107,12 @@ pub trait Operator: Send {
     /// `Compute` where an aggregate or expression fails.
     fn flush(&mut self, out: &mut Output) -> Result<()>;
 
+    /// Goes on with a call in which it has [paused](Output::pause), and may do so again.
+    ///
+    /// # Errors
+    /// Those of that call.
+    fn resume(&mut self, out: &mut Output) -> Result<()>;
+
     /// Tells whether no further row makes a difference to what it emits, from now on for ever.
     fn is_satisfied(&self) -> bool;
 
@@ -127,18 +131,12 @@ pub trait Operator: Send {
     /// Returns an estimate of the bytes that it holds.
     fn memory_bytes(&self) -> usize;
 
-    /// Returns the number of rows dropped for being late, since the start.
-    fn late_rows(&self) -> u64;
-
-    /// Returns the number of rows dropped for having no event time, since the start.
-    fn untimed_rows(&self) -> u64;
+    /// Returns what it has dropped or found odd since the start. Rows in and out are counted by the task.
+    fn counts(&self) -> Counts;
 }
 
 /// An operator without state, timers or more than one input.
 pub trait Transform: Send {
-    /// Returns the operator's name.
-    fn name(&self) -> &'static str;
-
     /// Emits what becomes of a batch.
     ///
     /// # Errors
@@ -153,10 +151,11 @@ const BYTES_PER_HOLD: usize = 4 << 20;
 /// as the operator holds.
 #[derive(Debug, Default)]
 pub struct Output {
-    batches: Vec<Batch>,
+    /// Some have an entry in the books, for themselves and those before them.
+    batches: VecDeque<(Batch, Option<Hold>)>,
     /// The budget, and on whose account what is emitted goes.
     account: Option<(Arc<MemoryBudget>, &'static str)>,
-    holds: Vec<Hold>,
+    is_paused: bool,
     unaccounted_bytes: usize,
 }
 
@@ -174,11 +173,13 @@ impl Output {
         let has_others = !self.batches.is_empty();
         if let Some((budget, operator)) = &self.account
             && has_others
+            && !batch.is_empty()
         {
             self.unaccounted_bytes += batch.memory_bytes();
             if self.unaccounted_bytes > BYTES_PER_HOLD {
                 let bytes = std::mem::take(&mut self.unaccounted_bytes);
-                self.holds.push(budget.hold(operator, bytes)?);
+                self.batches.push_back((batch, Some(budget.hold(operator, bytes)?)));
+                return Ok(());
             }
         }
         self.push_own(batch);
@@ -189,7 +190,7 @@ impl Output {
     /// batch is dropped.
     pub fn push_own(&mut self, batch: Batch) {
         if !batch.is_empty() {
-            self.batches.push(batch);
+            self.batches.push_back((batch, None));
         }
     }
 
@@ -207,17 +208,27 @@ impl Output {
         }
     }
 
-    /// Takes what has been emitted, in order.
-    pub fn drain(&mut self) -> impl Iterator<Item = Batch> + '_ {
-        self.holds.clear();
-        self.unaccounted_bytes = 0;
-        self.batches.drain(..)
+    /// Says that the call has more to emit. Once what is here has gone on, the operator is
+    /// [resumed](Operator::resume), and told nothing else in between: so a fan-out of any size takes little memory.
+    pub fn pause(&mut self) {
+        self.is_paused = true;
     }
 
-    /// Tells whether nothing has been emitted.
+    /// Tells whether the operator is to be resumed, which the caller does then.
+    pub(crate) fn take_pause(&mut self) -> bool {
+        std::mem::take(&mut self.is_paused)
+    }
+
+    /// Takes what has been emitted, in order.
+    pub fn drain(&mut self) -> impl Iterator<Item = Batch> + '_ {
+        self.unaccounted_bytes = 0;
+        std::iter::from_fn(|| self.batches.pop_front().map(|(batch, _)| batch))
+    }
+
+    /// Tells whether nothing has been emitted, and nothing is still to be.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.batches.is_empty()
+        self.batches.is_empty() && !self.is_paused
     }
 }
 

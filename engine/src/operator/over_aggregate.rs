@@ -18,7 +18,7 @@ use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
 use crate::state::pages::{Pages, Place};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -215,10 +215,6 @@ impl OverAggregate {
 }
 
 impl Operator for OverAggregate {
-    fn name(&self) -> &'static str {
-        "OverAggregate"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -292,6 +288,10 @@ impl Operator for OverAggregate {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -318,12 +318,8 @@ impl Operator for OverAggregate {
             + results.map(Array::get_array_memory_size).sum::<usize>()
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

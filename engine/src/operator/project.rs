@@ -31,10 +31,6 @@ impl Project {
 }
 
 impl Transform for Project {
-    fn name(&self) -> &'static str {
-        "Project"
-    }
-
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let rows = batch.rows();
         let mut columns = Vec::with_capacity(self.exprs.len());

@@ -20,7 +20,7 @@ use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::Pages;
-use crate::state::{StateReader, StateWriter, with_column};
+use crate::state::{Counts, StateReader, StateWriter, with_column};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -149,7 +149,7 @@ impl RunningAggregate {
         let states: usize = self.calls.iter().map(|call| call.column.state_columns()).sum();
         if rows.num_columns() != 1 + self.spec.keys.len() + states {
             return Err(Error::Restore {
-                what: self.name().to_owned(),
+                what: "RunningAggregate".to_owned(),
                 reason: "its keys or calls differ".to_owned(),
             });
         }
@@ -178,10 +178,6 @@ fn rounds(ids: &[u32], peers: impl Iterator<Item = usize>) -> Rounds {
 }
 
 impl Operator for RunningAggregate {
-    fn name(&self) -> &'static str {
-        "RunningAggregate"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -239,6 +235,10 @@ impl Operator for RunningAggregate {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -281,12 +281,8 @@ impl Operator for RunningAggregate {
             + self.buffer.as_ref().map_or(0, TimeBuffer::memory_bytes)
     }
 
-    fn late_rows(&self) -> u64 {
-        self.buffer.as_ref().map_or(0, |buffer| buffer.lateness.late_rows)
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        self.buffer.as_ref().map_or(0, |buffer| buffer.lateness.untimed_rows)
+    fn counts(&self) -> Counts {
+        self.buffer.as_ref().map_or_else(Counts::default, |buffer| buffer.lateness.counts)
     }
 }
 

@@ -17,7 +17,7 @@ use crate::graph::{OperatorNode, SessionAssignSpec};
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
 use crate::state::pages::Pages;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -234,10 +234,6 @@ impl SessionAssign {
 }
 
 impl Operator for SessionAssign {
-    fn name(&self) -> &'static str {
-        "SessionAssign"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -301,6 +297,10 @@ impl Operator for SessionAssign {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -326,12 +326,8 @@ impl Operator for SessionAssign {
             + self.rows.memory_bytes()
     }
 
-    fn late_rows(&self) -> u64 {
-        self.late_rows
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        self.untimed_rows
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, untimed_rows: self.untimed_rows, ..Counts::default() }
     }
 }
 

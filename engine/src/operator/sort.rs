@@ -10,7 +10,7 @@ use super::{Operator, Output};
 use crate::batch::Batch;
 use crate::graph::SortSpec;
 use crate::held::held_bytes;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -114,10 +114,6 @@ fn failed(error: arrow::error::ArrowError) -> Error {
 }
 
 impl Operator for Sort {
-    fn name(&self) -> &'static str {
-        "Sort"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -165,6 +161,10 @@ impl Operator for Sort {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         self.spec.count == 0
     }
@@ -184,12 +184,8 @@ impl Operator for Sort {
         self.held.iter().map(|held| held_bytes(&held.rows) + held.keys.size()).sum()
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }
 

@@ -204,11 +204,14 @@ impl Harness {
     /// Gives a batch to a port.
     pub(crate) fn batch_at(&mut self, port: usize, batch: Batch) {
         self.operator.process(port, batch, self.now, &mut self.output).unwrap();
+        self.resume();
     }
 
     /// Raises the watermark and returns the output's.
     pub(crate) fn watermark(&mut self, watermark: TimestampMs) -> TimestampMs {
-        self.operator.watermark(Watermark(watermark), &mut self.output).unwrap().0
+        let passed = self.operator.watermark(Watermark(watermark), &mut self.output).unwrap();
+        self.resume();
+        passed.0
     }
 
     /// Sets the processing time and fires the timers that are due; returns the output's watermark
@@ -219,6 +222,7 @@ impl Harness {
             return None;
         }
         let watermark = self.operator.processing_time(now, &mut self.output).unwrap();
+        self.resume();
         watermark.map(|watermark| watermark.0)
     }
 
@@ -228,6 +232,7 @@ impl Harness {
             self.watermark(TimestampMs::MAX);
         }
         self.operator.end(port, &mut self.output).unwrap();
+        self.resume();
         if port + 1 == self.node.inputs.len() {
             self.flush();
         }
@@ -236,6 +241,13 @@ impl Harness {
     /// Flushes the operator.
     pub(crate) fn flush(&mut self) {
         self.operator.flush(&mut self.output).unwrap();
+        self.resume();
+    }
+
+    fn resume(&mut self) {
+        while self.output.take_pause() {
+            self.operator.resume(&mut self.output).unwrap();
+        }
     }
 
     /// Returns the operator.

@@ -16,7 +16,7 @@ use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
 use crate::state::pages::{Pages, Place};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -129,10 +129,6 @@ impl TopN {
 }
 
 impl Operator for TopN {
-    fn name(&self) -> &'static str {
-        "TopN"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -218,6 +214,10 @@ impl Operator for TopN {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -246,12 +246,8 @@ impl Operator for TopN {
             + self.before.capacity() * size_of::<Shown>()
     }
 
-    fn late_rows(&self) -> u64 {
-        self.windows.as_ref().map_or(0, |it| it.lateness.late_rows)
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        self.windows.as_ref().map_or(0, |it| it.lateness.untimed_rows)
+    fn counts(&self) -> Counts {
+        self.windows.as_ref().map_or_else(Counts::default, |it| it.lateness.counts)
     }
 }
 

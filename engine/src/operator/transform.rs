@@ -3,17 +3,13 @@
 use super::{Operator, Output, Transform};
 use crate::Result;
 use crate::batch::Batch;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 
 /// Runs a [`Transform`] as an [`Operator`]: watermarks pass through and there is nothing to keep.
 pub(super) struct TransformOperator<T>(pub(super) T);
 
 impl<T: Transform> Operator for TransformOperator<T> {
-    fn name(&self) -> &'static str {
-        self.0.name()
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -52,6 +48,10 @@ impl<T: Transform> Operator for TransformOperator<T> {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -68,11 +68,7 @@ impl<T: Transform> Operator for TransformOperator<T> {
         0
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts::default()
     }
 }

@@ -59,10 +59,6 @@ fn places(arrays: &ListArray, elements: &[Element]) -> UInt32Array {
 }
 
 impl Transform for Unnest {
-    fn name(&self) -> &'static str {
-        "Unnest"
-    }
-
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let arrays = self.spec.arrays.iter().map(|array| batch.column(*array).as_list_opt());
         let arrays: Option<Vec<&ListArray>> = arrays.collect();

@@ -19,7 +19,7 @@ use crate::graph::{
     FinalWindowAggregateSpec, OperatorNode, Window, WindowAggregateSpec, WindowSpec,
 };
 use crate::hash::hash_columns;
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -264,10 +264,6 @@ pub(super) fn insertions(batch: Batch) -> Result<RecordBatch> {
 }
 
 impl Operator for WindowAggregate {
-    fn name(&self) -> &'static str {
-        "WindowAggregate"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -320,6 +316,10 @@ impl Operator for WindowAggregate {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -348,12 +348,8 @@ impl Operator for WindowAggregate {
         self.slices.memory_bytes() + self.fired_bytes
     }
 
-    fn late_rows(&self) -> u64 {
-        self.late_rows
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        self.untimed_rows
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, untimed_rows: self.untimed_rows, ..Counts::default() }
     }
 }
 

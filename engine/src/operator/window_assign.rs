@@ -10,7 +10,7 @@ use super::window_clock::WindowClock;
 use super::{Operator, Output};
 use crate::batch::Batch;
 use crate::graph::{Window, WindowSpec};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -70,10 +70,6 @@ impl WindowAssign {
 }
 
 impl Operator for WindowAssign {
-    fn name(&self) -> &'static str {
-        "WindowAssign"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -121,6 +117,10 @@ impl Operator for WindowAssign {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -137,12 +137,8 @@ impl Operator for WindowAssign {
         0
     }
 
-    fn late_rows(&self) -> u64 {
-        0
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        self.untimed_rows
+    fn counts(&self) -> Counts {
+        Counts { untimed_rows: self.untimed_rows, ..Counts::default() }
     }
 }
 
@@ -198,7 +194,7 @@ mod tests {
              + 2 4",
         );
         test.expect("+ 2 4 0 6 5");
-        assert_eq!(test.operator().untimed_rows(), 1);
+        assert_eq!(test.operator().counts().untimed_rows, 1);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use super::passed::Passed;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{OperatorNode, WindowJoinSpec};
-use crate::state::{StateReader, StateWriter};
+use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -148,10 +148,6 @@ impl WindowJoin {
 }
 
 impl Operator for WindowJoin {
-    fn name(&self) -> &'static str {
-        "WindowJoin"
-    }
-
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -214,6 +210,10 @@ impl Operator for WindowJoin {
         Ok(())
     }
 
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -246,12 +246,8 @@ impl Operator for WindowJoin {
         self.windows.values().flatten().map(Table::memory_bytes).sum()
     }
 
-    fn late_rows(&self) -> u64 {
-        self.late_rows
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        0
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, ..Counts::default() }
     }
 }
 
@@ -295,7 +291,7 @@ mod tests {
         test.rows_at(1, "+ 1 8 0 10\n + 1 8 10 20");
         test.watermark(100);
         test.expect("+ 1 6 10 20 1 8 10 20");
-        assert_eq!(test.operator().late_rows(), 3);
+        assert_eq!(test.operator().counts().late_rows, 3);
     }
 
     #[test]
@@ -367,7 +363,7 @@ mod tests {
                 restored.rows_at(0, &format!("+ {key} 1 0 10\n + {key} 2 10 20"));
                 restored.watermark(19);
                 restored.expect(&format!("+ {key} 2 10 20 ~ ~ ~ ~"));
-                assert_eq!(restored.operator().late_rows(), 1);
+                assert_eq!(restored.operator().counts().late_rows, 1);
             }
         }
     }
@@ -387,7 +383,7 @@ mod tests {
         merged.rows_at(1, &format!("+ {slow} 2 0 10\n + {fast} 2 0 10"));
         merged.watermark(9);
         merged.expect(&format!("+ {slow} 1 0 10 {slow} 2 0 10"));
-        assert_eq!(merged.operator().late_rows(), 1);
+        assert_eq!(merged.operator().counts().late_rows, 1);
     }
 
     #[tokio::test]

@@ -10,15 +10,46 @@ use crate::function;
 use crate::graph::OperatorNode;
 use crate::memory::{Holding, MemoryBudget};
 use crate::operator::{self, Operator, OperatorContext, Output};
-use crate::state::{StateReader, StateTable, StateWriter, TaskSnapshot};
+use crate::state::{Counts, StateReader, StateTable, StateWriter, TaskSnapshot};
 use crate::time::{TimestampMs, Watermark};
 use crate::{OperatorId, Result};
 
 /// A chain of operators; only the first may have several input ports.
+#[derive(Default)]
 pub(crate) struct Chain {
     links: Vec<Link>,
     follows_clock: bool,
     subtask: usize,
+    /// The processing time of the step that is under way.
+    now: TimestampMs,
+    /// What is left of it, and the operator that is told next.
+    rest: Option<(Step, usize)>,
+}
+
+/// What the operators are told. Each learns of it once the one before has said its last word on it.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// Rows have come at a port.
+    Rows(usize, Batch),
+    Watermark(Watermark),
+    /// Timers of processing time may be due. Behind one that raises the watermark they stay so, for the next step.
+    Timers,
+    /// What has been gathered is wanted.
+    Flush,
+    /// A port of the first operator has ended.
+    PortEnded(usize),
+    /// All have: so does the input of the others.
+    Ended,
+}
+
+/// What comes of a step.
+#[derive(Debug)]
+pub(crate) enum Emitted {
+    Rows(Batch),
+    /// It is above those before.
+    Watermark(Watermark),
+    /// An operator has much to do; the task may see to other things before it goes on.
+    Pause,
 }
 
 /// A set of input ports.
@@ -36,6 +67,7 @@ impl Ports {
 
 struct Link {
     id: OperatorId,
+    name: &'static str,
     operator: Box<dyn Operator>,
     output: Output,
     /// The watermark of the output.
@@ -57,9 +89,11 @@ impl Chain {
             if let Some(tables) = state.remove(&node.id) {
                 operator.restore(&StateReader::new(tables, context.key_groups.clone()))?;
             }
-            let output = Output::of(operator.name(), Arc::clone(memory));
+            let name = node.spec.facts().name;
+            let output = Output::of(name, Arc::clone(memory));
             links.push(Link {
                 id: node.id,
+                name,
                 operator,
                 output,
                 watermark: Watermark::MIN,
@@ -69,6 +103,8 @@ impl Chain {
         Ok(Self {
             links,
             subtask: context.subtask,
+            now: 0,
+            rest: None,
             follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
         })
     }
@@ -85,76 +121,73 @@ impl Chain {
         Ports(accepted.fold(0, |ports, port| ports | 1 << port))
     }
 
-    /// Pushes a batch through; what comes out is appended to `emitted`.
-    pub(crate) fn push(
-        &mut self,
-        port: usize,
-        batch: Batch,
-        now: TimestampMs,
-        emitted: &mut Vec<Batch>,
-    ) -> Result<()> {
-        feed(&mut self.links, port, batch, now, emitted)
+    /// Begins a step. The one before has been [pulled](Self::pull) to its end.
+    pub(crate) fn begin(&mut self, step: Step, now: TimestampMs) {
+        debug_assert!(self.rest.is_none() && self.links.iter().all(|link| link.output.is_empty()));
+        let first = usize::from(matches!(step, Step::Ended));
+        (self.rest, self.now) = (Some((step, first)), now);
+    }
+
+    /// Goes on with the step until something comes of it; `None` at its end. The last operator that has
+    /// something to hand on is served first, so that little waits between them.
+    pub(crate) fn pull(&mut self) -> Result<Option<Emitted>> {
+        loop {
+            let emitted = match self.links.iter().rposition(|link| !link.output.is_empty()) {
+                Some(index) => self.hand_on(index)?,
+                None => match self.rest.take() {
+                    Some((step, index)) => self.tell(step, index)?,
+                    None => return Ok(None),
+                },
+            };
+            if emitted.is_some() {
+                return Ok(emitted);
+            }
+        }
+    }
+
+    /// Does all of a step and returns its rows.
+    pub(crate) fn run(&mut self, step: Step, now: TimestampMs) -> Result<Vec<Batch>> {
+        self.begin(step, now);
+        let mut rows = Vec::new();
+        while let Some(emitted) = self.pull()? {
+            if let Emitted::Rows(batch) = emitted {
+                rows.push(batch);
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Hands one batch of an operator to the next one, or resumes it where it has none.
+    fn hand_on(&mut self, index: usize) -> Result<Option<Emitted>> {
+        let Link { operator, output, meter, .. } = &mut self.links[index];
+        let Some(batch) = output.drain().next() else {
+            output.take_pause();
+            meter.time(|| function::at(self.now, || operator.resume(output)))?;
+            return Ok(Some(Emitted::Pause));
+        };
+        meter.output.count(&batch);
+        self.tell(Step::Rows(0, batch), index + 1)
+    }
+
+    /// Tells an operator of a step; behind the last one it comes out.
+    fn tell(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
+        let Some(link) = self.links.get_mut(index) else {
+            return Ok(match step {
+                Step::Rows(_, batch) => Some(Emitted::Rows(batch)),
+                Step::Watermark(risen) => Some(Emitted::Watermark(risen)),
+                Step::Timers | Step::Flush | Step::PortEnded(_) | Step::Ended => None,
+            });
+        };
+        if let Some(next) = function::at(self.now, || link.tell(step, self.now))? {
+            self.rest = Some((next, index + 1));
+        }
+        Ok(None)
     }
 
     /// Tells whether the watermark that comes out follows from the clock: it rises also where the
     /// input is idle.
     pub(crate) fn follows_clock(&self) -> bool {
         self.follows_clock
-    }
-
-    /// Pushes a watermark through and returns the one that comes out, where it has risen.
-    pub(crate) fn watermark(
-        &mut self,
-        watermark: Watermark,
-        now: TimestampMs,
-        emitted: &mut Vec<Batch>,
-    ) -> Result<Option<Watermark>> {
-        self.each(Some(watermark), now, emitted, |_, _| Ok(None))
-    }
-
-    /// Fires the processing-time timers that are due; returns the watermark that comes out, where
-    /// it has risen.
-    pub(crate) fn processing_time(
-        &mut self,
-        now: TimestampMs,
-        emitted: &mut Vec<Batch>,
-    ) -> Result<Option<Watermark>> {
-        self.each(None, now, emitted, |operator, output| match operator.next_timer() {
-            Some(due) if due <= now => operator.processing_time(now, output),
-            _ => Ok(None),
-        })
-    }
-
-    /// Tells the first operator that an input port has ended.
-    pub(crate) fn end(
-        &mut self,
-        port: usize,
-        now: TimestampMs,
-        emitted: &mut Vec<Batch>,
-    ) -> Result<()> {
-        let Some((first, rest)) = self.links.split_first_mut() else { return Ok(()) };
-        first.meter.time(|| first.operator.end(port, &mut first.output))?;
-        drain(first, rest, now, emitted)
-    }
-
-    /// Tells the operators after the first that their input has ended: they see the end only
-    /// once the first has said its last word.
-    pub(crate) fn end_rest(&mut self, now: TimestampMs, emitted: &mut Vec<Batch>) -> Result<()> {
-        for index in 1..self.links.len() {
-            let Some((link, rest)) = self.links[index..].split_first_mut() else { continue };
-            link.meter.time(|| link.operator.end(0, &mut link.output))?;
-            drain(link, rest, now, emitted)?;
-        }
-        Ok(())
-    }
-
-    /// Makes the operators emit what they have gathered.
-    pub(crate) fn flush(&mut self, now: TimestampMs, emitted: &mut Vec<Batch>) -> Result<()> {
-        let flushed = self.each(None, now, emitted, |operator, output| {
-            operator.flush(output)?;
-            Ok(None)
-        });
-        flushed.map(|_| ())
     }
 
     /// Returns the processing time at which a timer is due next.
@@ -171,8 +204,7 @@ impl Chain {
     pub(crate) fn snapshot(&mut self, memory: &Arc<MemoryBudget>) -> Result<TaskSnapshot> {
         let mut snapshot = TaskSnapshot::default();
         for link in &mut self.links {
-            let mut writer =
-                StateWriter::new(self.subtask, Some(memory.hold(link.operator.name(), 0)?));
+            let mut writer = StateWriter::new(self.subtask, Some(memory.hold(link.name, 0)?));
             snapshot.held_bytes += link.operator.memory_bytes();
             link.meter.time(|| link.operator.snapshot(&mut writer))?;
             let (tables, hold) = writer.finish();
@@ -189,45 +221,45 @@ impl Chain {
         self.links.iter().map(|link| {
             let bytes = link.operator.memory_bytes();
             link.meter.state_bytes.store(bytes as u64, Relaxed);
-            (link.operator.name(), bytes)
+            (link.name, bytes)
         })
     }
 
-    /// Returns the number of rows dropped for being late.
-    pub(crate) fn late_rows(&self) -> u64 {
-        self.links.iter().map(|link| link.operator.late_rows()).sum()
-    }
-
-    /// Returns the number of rows that were dropped for having no event time.
-    pub(crate) fn untimed_rows(&self) -> u64 {
-        self.links.iter().map(|link| link.operator.untimed_rows()).sum()
-    }
-
-    /// Gives each operator the watermark that came out of the one before, the first one
-    /// `watermark`, and then calls it, which may give it another. Returns what comes out of the
-    /// last, where it has risen.
-    fn each(
-        &mut self,
-        mut watermark: Option<Watermark>,
-        now: TimestampMs,
-        emitted: &mut Vec<Batch>,
-        mut call: impl FnMut(&mut dyn Operator, &mut Output) -> Result<Option<Watermark>>,
-    ) -> Result<Option<Watermark>> {
-        for index in 0..self.links.len() {
-            let Some((link, rest)) = self.links[index..].split_first_mut() else { continue };
-            let (operator, output) = (link.operator.as_mut(), &mut link.output);
-            let reached = link.meter.time(|| -> Result<_> {
-                let passed_on = watermark.map(|watermark| operator.watermark(watermark, output));
-                Ok(passed_on.transpose()?.max(call(operator, output)?))
-            })?;
-            drain(link, rest, now, emitted)?;
-            watermark = link.rise(reached);
-        }
-        Ok(watermark)
+    /// Returns what the operators have dropped or found odd.
+    pub(crate) fn counts(&self) -> Counts {
+        let mut counts = Counts::default();
+        self.links.iter().for_each(|link| counts += link.operator.counts());
+        counts
     }
 }
 
 impl Link {
+    /// Tells the operator of a step, and returns what the next one is told after the rows that come of it.
+    fn tell(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
+        let Self { operator, output, meter, .. } = self;
+        match step {
+            Step::Rows(port, batch) => {
+                meter.input.count(&batch);
+                meter.time(|| operator.process(port, batch, now, output))?;
+                meter.late_rows.store(operator.counts().late_rows, Relaxed);
+                Ok(None)
+            }
+
+            Step::Watermark(watermark) => {
+                let passed = meter.time(|| operator.watermark(watermark, output))?;
+                Ok(self.rise(Some(passed)).map(Step::Watermark))
+            }
+            Step::Timers if operator.next_timer().is_some_and(|due| due <= now) => {
+                let reached = meter.time(|| operator.processing_time(now, output))?;
+                Ok(self.rise(reached).map(Step::Watermark).or(Some(Step::Timers)))
+            }
+            Step::Timers => Ok(Some(Step::Timers)),
+            Step::Flush => meter.time(|| operator.flush(output)).map(|()| Some(Step::Flush)),
+            Step::PortEnded(port) => meter.time(|| operator.end(port, output)).map(|()| None),
+            Step::Ended => meter.time(|| operator.end(0, output)).map(|()| Some(Step::Ended)),
+        }
+    }
+
     /// Returns a watermark of the output where it is above those before.
     fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
         let risen = to.filter(|watermark| *watermark > self.watermark)?;
@@ -235,38 +267,6 @@ impl Link {
         self.meter.watermark_ms.store(risen.0, Relaxed);
         Some(risen)
     }
-}
-
-fn feed(
-    links: &mut [Link],
-    port: usize,
-    batch: Batch,
-    now: TimestampMs,
-    emitted: &mut Vec<Batch>,
-) -> Result<()> {
-    let Some((first, rest)) = links.split_first_mut() else {
-        emitted.push(batch);
-        return Ok(());
-    };
-    let Link { operator, output, meter, .. } = first;
-    meter.input.count(&batch);
-    meter.time(|| function::at(now, || operator.process(port, batch, now, output)))?;
-    meter.late_rows.store(operator.late_rows(), Relaxed);
-    drain(first, rest, now, emitted)
-}
-
-/// Hands what `link` has emitted to the operators after it.
-fn drain(
-    link: &mut Link,
-    rest: &mut [Link],
-    now: TimestampMs,
-    emitted: &mut Vec<Batch>,
-) -> Result<()> {
-    for batch in link.output.drain() {
-        link.meter.output.count(&batch);
-        feed(rest, 0, batch, now, emitted)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

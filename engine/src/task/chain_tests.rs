@@ -30,15 +30,14 @@ struct Gathers {
 
 impl Gathers {
     fn emit(&mut self, out: &mut Output) -> Result<()> {
-        self.rows.drain(..).try_for_each(|rows| out.push(rows))
+        if self.rows.len() > 1 {
+            out.pause();
+        }
+        self.rows.pop().map_or(Ok(()), |rows| out.push(rows))
     }
 }
 
 impl Operator for Gathers {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
     fn accepts(&self, port: usize) -> bool {
         port == 0
     }
@@ -76,6 +75,11 @@ impl Operator for Gathers {
         self.emit(out)
     }
 
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        self.told.note(format!("{} resume", self.name));
+        self.emit(out)
+    }
+
     fn is_satisfied(&self) -> bool {
         false
     }
@@ -92,12 +96,8 @@ impl Operator for Gathers {
         0
     }
 
-    fn late_rows(&self) -> u64 {
-        1
-    }
-
-    fn untimed_rows(&self) -> u64 {
-        2
+    fn counts(&self) -> Counts {
+        Counts { late_rows: 1, untimed_rows: 2, ..Counts::default() }
     }
 }
 
@@ -105,13 +105,31 @@ impl Operator for Gathers {
 fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
     let link = |name, late_by, timer| Link {
         id: OperatorId(0),
+        name,
         operator: Box::new(Gathers { name, told: told.clone(), rows: Vec::new(), late_by, timer }),
         output: Output::default(),
         watermark: Watermark::MIN,
         meter: Arc::default(),
     };
     let links = vec![link("a", 10, timers[0]), link("b", 0, timers[1])];
-    Chain { subtask: 0, links, follows_clock: false }
+    Chain { links, ..Chain::default() }
+}
+
+/// Does a step, and returns the watermark that comes behind its rows.
+fn step(
+    chain: &mut Chain,
+    step: Step,
+    now: TimestampMs,
+    rows: &mut Vec<Batch>,
+) -> Option<Watermark> {
+    chain.begin(step, now);
+    loop {
+        match chain.pull().unwrap()? {
+            Emitted::Rows(batch) => rows.push(batch),
+            Emitted::Watermark(watermark) => return Some(watermark),
+            Emitted::Pause => {}
+        }
+    }
 }
 
 fn rows() -> Batch {
@@ -122,9 +140,9 @@ fn rows() -> Batch {
 fn what_an_operator_emits_at_a_watermark_comes_before_it() {
     let (told, mut emitted) = (Told::default(), Vec::new());
     let mut chain = two(&told, [None; 2]);
-    chain.push(0, rows(), 0, &mut emitted).unwrap();
+    step(&mut chain, Step::Rows(0, rows()), 0, &mut emitted);
     assert_eq!((told.take(), emitted.len()), (vec!["a rows 2".to_owned()], 0));
-    let risen = chain.watermark(Watermark(100), 0, &mut emitted).unwrap();
+    let risen = step(&mut chain, Step::Watermark(Watermark(100)), 0, &mut emitted);
     assert_eq!(told.take(), ["a watermark 100", "b rows 2", "b watermark 90"]);
     assert_eq!((risen, emitted.len()), (Some(Watermark(90)), 1));
 }
@@ -133,9 +151,9 @@ fn what_an_operator_emits_at_a_watermark_comes_before_it() {
 fn a_watermark_that_has_not_risen_is_not_passed_on() {
     let (told, mut emitted) = (Told::default(), Vec::new());
     let mut chain = two(&told, [None; 2]);
-    chain.watermark(Watermark(100), 0, &mut emitted).unwrap();
+    step(&mut chain, Step::Watermark(Watermark(100)), 0, &mut emitted);
     told.take();
-    assert_eq!(chain.watermark(Watermark(100), 0, &mut emitted).unwrap(), None);
+    assert_eq!(step(&mut chain, Step::Watermark(Watermark(100)), 0, &mut emitted), None);
     assert_eq!(told.take(), ["a watermark 100"]);
 }
 
@@ -144,10 +162,10 @@ fn only_timers_that_are_due_fire_and_their_watermark_goes_on() {
     let (told, mut emitted) = (Told::default(), Vec::new());
     let mut chain = two(&told, [Some(50), Some(70)]);
     assert_eq!(chain.next_timer(), Some(50));
-    assert_eq!(chain.processing_time(49, &mut emitted).unwrap(), None);
+    assert_eq!(step(&mut chain, Step::Timers, 49, &mut emitted), None);
     assert!(told.take().is_empty());
-    chain.push(0, rows(), 50, &mut emitted).unwrap();
-    assert_eq!(chain.processing_time(60, &mut emitted).unwrap(), Some(Watermark(60)));
+    step(&mut chain, Step::Rows(0, rows()), 50, &mut emitted);
+    assert_eq!(step(&mut chain, Step::Timers, 60, &mut emitted), Some(Watermark(60)));
     assert_eq!(told.take(), ["a rows 2", "a time 60", "b rows 2", "b watermark 60"]);
     assert_eq!((chain.next_timer(), emitted.len()), (Some(70), 1));
 }
@@ -156,8 +174,8 @@ fn only_timers_that_are_due_fire_and_their_watermark_goes_on() {
 fn a_flush_takes_everything_out_of_the_chain() {
     let (told, mut emitted) = (Told::default(), Vec::new());
     let mut chain = two(&told, [None; 2]);
-    chain.push(0, rows(), 0, &mut emitted).unwrap();
-    chain.flush(0, &mut emitted).unwrap();
+    step(&mut chain, Step::Rows(0, rows()), 0, &mut emitted);
+    step(&mut chain, Step::Flush, 0, &mut emitted);
     assert_eq!(told.take(), ["a rows 2", "a flush", "b rows 2", "b flush"]);
     assert_eq!(emitted.len(), 1);
 }
@@ -166,22 +184,22 @@ fn a_flush_takes_everything_out_of_the_chain() {
 fn operators_see_the_end_once_the_one_before_has_said_its_last_word() {
     let (told, mut emitted) = (Told::default(), Vec::new());
     let mut chain = two(&told, [None; 2]);
-    chain.push(0, rows(), 0, &mut emitted).unwrap();
-    chain.end(1, 0, &mut emitted).unwrap();
+    step(&mut chain, Step::Rows(0, rows()), 0, &mut emitted);
+    step(&mut chain, Step::PortEnded(1), 0, &mut emitted);
     assert_eq!(told.take(), ["a rows 2", "a end 1", "b rows 2"]);
-    chain.end_rest(0, &mut emitted).unwrap();
+    step(&mut chain, Step::Ended, 0, &mut emitted);
     assert_eq!((told.take(), emitted.len()), (vec!["b end 0".to_owned()], 1));
-    assert_eq!((chain.late_rows(), chain.untimed_rows()), (2, 4));
+    assert_eq!((chain.counts().late_rows, chain.counts().untimed_rows), (2, 4));
 }
 
 #[test]
 fn the_first_operator_says_which_ports_are_read() {
     let ports = |chain: &Chain| [0, 1].map(|port| chain.accepted_ports().contains(port));
     assert_eq!(ports(&two(&Told::default(), [None; 2])), [true, false]);
-    let mut none = Chain { subtask: 0, links: Vec::new(), follows_clock: false };
+    let mut none = Chain::default();
     assert_eq!(ports(&none), [true, true]);
     let mut emitted = Vec::new();
-    none.push(1, rows(), 0, &mut emitted).unwrap();
+    step(&mut none, Step::Rows(1, rows()), 0, &mut emitted);
     assert_eq!(emitted.len(), 1, "a task without operators hands rows on");
 }
 
@@ -205,7 +223,7 @@ fn each_operator_gets_its_own_state_back() {
     let memory = Arc::new(MemoryBudget::new(1 << 20));
     let mut emitted = Vec::new();
     let mut chain = Chain::build(&nodes, &context, &mut BTreeMap::new(), &memory).unwrap();
-    chain.push(0, rows(), 0, &mut emitted).unwrap();
+    step(&mut chain, Step::Rows(0, rows()), 0, &mut emitted);
     let mut state = chain.snapshot(&memory).unwrap().operators;
     assert_eq!(state.keys().map(|id| id.0).collect::<Vec<_>>(), [7, 8]);
     let other = state[&OperatorId(7)].clone();
@@ -213,7 +231,22 @@ fn each_operator_gets_its_own_state_back() {
     let mut chain = Chain::build(&nodes, &context, &mut state, &memory).unwrap();
     assert_eq!(state.len(), 1, "what is of no operator here is left");
     emitted.clear();
-    chain.push(0, rows(), 0, &mut emitted).unwrap();
+    step(&mut chain, Step::Rows(0, rows()), 0, &mut emitted);
     assert_eq!(emitted.iter().map(Batch::num_rows).sum::<usize>(), 1, "2 of 3 had passed before");
     assert!(chain.is_satisfied());
+}
+
+#[test]
+fn an_operator_is_resumed_once_its_rows_have_gone_on_and_before_its_watermark_does() {
+    let told = Told::default();
+    let mut chain = two(&told, [None; 2]);
+    for _ in 0..2 {
+        chain.run(Step::Rows(0, rows()), 0).unwrap();
+    }
+    told.take();
+    assert_eq!(chain.run(Step::Watermark(Watermark(100)), 0).unwrap().len(), 2);
+    assert_eq!(
+        told.take(),
+        ["a watermark 100", "b rows 2", "a resume", "b rows 2", "b watermark 90", "b resume"]
+    );
 }

@@ -38,6 +38,12 @@ impl TaskMetrics {
         source.chain(chain.iter().map(AsRef::as_ref)).chain(sink).collect()
     }
 
+    /// Takes what the operators have counted.
+    pub(super) fn note(&self, counts: Counts) {
+        self.late_rows.store(counts.late_rows, Relaxed);
+        self.untimed_rows.store(counts.untimed_rows, Relaxed);
+    }
+
     /// Returns what was counted so far.
     #[must_use]
     pub fn counts(&self) -> Counts {

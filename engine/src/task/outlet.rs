@@ -3,7 +3,7 @@
 use arrow::array::Array;
 
 use super::output::{Control, EdgeWriter, FlushWhen};
-use super::{ClientSink, Meter, Task};
+use super::{ClientSink, Task};
 use crate::batch::Batch;
 use crate::connector::{self, Committable, SinkWriter};
 use crate::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
@@ -94,25 +94,17 @@ impl Outlet {
     }
 
     /// Hands on what the chain has emitted.
-    pub(crate) async fn write(
-        &mut self,
-        emitted: &mut Vec<Batch>,
-        now: Instant,
-        meter: &Meter,
-    ) -> Result<()> {
-        for batch in emitted.drain(..) {
-            meter.input.count(&batch);
-            match self {
-                Self::Table(table) => table.write(batch).await?,
-                Self::Client(client) => client.send(batch).await?,
-                Self::Edges(edges) => {
-                    for edge in edges {
-                        edge.write(&batch, now).await?;
-                    }
+    pub(crate) async fn write(&mut self, batch: Batch, now: Instant) -> Result<()> {
+        match self {
+            Self::Table(table) => table.write(batch).await,
+            Self::Client(client) => client.send(batch).await,
+            Self::Edges(edges) => {
+                for edge in edges {
+                    edge.write(&batch, now).await?;
                 }
+                Ok(())
             }
         }
-        Ok(())
     }
 
     pub(crate) async fn watermark(&mut self, watermark: Watermark, now: Instant) -> Result<()> {

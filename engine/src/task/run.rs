@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::chain::Chain;
+use super::chain::{Chain, Emitted, Step};
 use super::gate::Event;
 use super::inlet::{Happening, Inlet, Order, open_inlet};
 use super::outlet::Outlet;
@@ -28,8 +28,6 @@ const BUSY_TIMEOUTS: u32 = 10;
 /// Events between two looks at the memory that operators hold, and what their rows may take.
 const EVENTS_PER_ACCOUNT: u32 = 16;
 const BYTES_PER_ACCOUNT: usize = 4 << 20;
-/// More batches than this that are emitted at once count before they are sent.
-const MANY_BATCHES: usize = 8;
 /// Events after which a task lets others run.
 const EVENTS_PER_YIELD: u32 = 8;
 
@@ -115,7 +113,7 @@ struct Running {
     memory: Arc<MemoryBudget>,
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
-    emitted: Vec<Batch>,
+
     /// Since when operators may hold gathered changes, which rows, watermarks and timers bring, and
     /// when the last rows came.
     dirty_since: Option<Instant>,
@@ -154,7 +152,7 @@ impl Running {
             memory: task.memory,
             metrics: task.metrics,
             buffer_timeout: graph.settings.buffer_timeout,
-            emitted: Vec::new(),
+
             dirty_since: None,
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
@@ -227,14 +225,12 @@ impl Running {
         if self.chain.next_timer().is_some_and(|timer| timer <= now.wall_ms) {
             self.dirty_since.get_or_insert(now.instant);
         }
-        let risen = self.chain.processing_time(now.wall_ms, &mut self.emitted)?;
-        self.pass_on(risen, now).await?;
+        self.step(Step::Timers, now).await?;
         let quiet = now.instant.since(self.last_rows_at) >= self.buffer_timeout;
         let busy = |since| now.instant.since(since) >= BUSY_TIMEOUTS * self.buffer_timeout;
         if self.dirty_since.is_some_and(|since| quiet || busy(since)) {
             self.dirty_since = None;
-            self.chain.flush(now.wall_ms, &mut self.emitted)?;
-            self.hand_on(now).await?;
+            self.step(Step::Flush, now).await?;
             if quiet {
                 self.outlet.show().await?;
             }
@@ -245,8 +241,7 @@ impl Running {
     /// Says that nothing comes for now, after what has been gathered. A watermark that follows
     /// from the clock comes all the same, and windows that have rows hold it back until they fire.
     async fn idle(&mut self, now: Now) -> Result<()> {
-        self.chain.flush(now.wall_ms, &mut self.emitted)?;
-        self.hand_on(now).await?;
+        self.step(Step::Flush, now).await?;
         if self.chain.follows_clock() { Ok(()) } else { self.outlet.idle().await }
     }
 
@@ -285,8 +280,7 @@ impl Running {
             Event::Barrier(epoch) => return self.barrier(epoch).await.map(Some),
             Event::PortEnded(port) => {
                 self.dirty_since.get_or_insert(now.instant);
-                self.chain.end(port, now.wall_ms, &mut self.emitted)?;
-                self.hand_on(now).await?;
+                self.step(Step::PortEnded(port), now).await?;
             }
             Event::Ended => {}
         }
@@ -299,8 +293,7 @@ impl Running {
         self.unaccounted_bytes += batch.memory_bytes();
         self.last_rows_at = now.instant;
         self.dirty_since.get_or_insert(now.instant);
-        self.chain.push(port, batch, now.wall_ms, &mut self.emitted)?;
-        self.hand_on(now).await
+        self.step(Step::Rows(port, batch), now).await
     }
 
     async fn rise(&mut self, watermark: Watermark, now: Now) -> Result<()> {
@@ -308,24 +301,34 @@ impl Running {
         self.metrics.inlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
         // A window that fires may hand its rows to an operator that gathers changes.
         self.dirty_since.get_or_insert(now.instant);
-        let risen = self.chain.watermark(watermark, now.wall_ms, &mut self.emitted)?;
-        self.pass_on(risen, now).await
+        self.step(Step::Watermark(watermark), now).await
     }
 
-    /// Hands on what the chain has emitted, and then the watermark that came out of it.
-    async fn pass_on(&mut self, risen: Option<Watermark>, now: Now) -> Result<()> {
-        self.hand_on(now).await?;
-        let Some(watermark) = risen else { return Ok(()) };
-        self.metrics.outlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
-        self.outlet.watermark(watermark, now.instant).await
+    /// Drives something through the chain, and hands on what comes of it as it comes.
+    async fn step(&mut self, step: Step, now: Now) -> Result<()> {
+        self.chain.begin(step, now.wall_ms);
+        while let Some(emitted) = self.chain.pull()? {
+            let meter = &self.metrics.outlet;
+            match emitted {
+                Emitted::Rows(batch) => {
+                    meter.input.count(&batch);
+                    meter.time_polls(self.outlet.write(batch, now.instant)).await?;
+                }
+                Emitted::Watermark(watermark) => {
+                    meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
+                    self.outlet.watermark(watermark, now.instant).await?;
+                }
+                Emitted::Pause => self.breathe().await?,
+            }
+        }
+        Ok(())
     }
 
     async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
         let now = self.now();
         self.last_epoch = epoch;
         self.dirty_since = None;
-        self.chain.flush(now.wall_ms, &mut self.emitted)?;
-        self.hand_on(now).await?;
+        self.step(Step::Flush, now).await?;
         let mut snapshot = self.snapshot(epoch)?;
         if let Inlet::Gate(gate) = &self.inlet {
             snapshot.alignment = gate.alignment();
@@ -344,11 +347,10 @@ impl Running {
             self.rise(Watermark::MAX, now).await?;
         }
         if self.inlet.is_source() {
-            self.chain.end(0, now.wall_ms, &mut self.emitted)?;
+            self.step(Step::PortEnded(0), now).await?;
         }
-        self.chain.end_rest(now.wall_ms, &mut self.emitted)?;
-        self.chain.flush(now.wall_ms, &mut self.emitted)?;
-        self.hand_on(now).await?;
+        self.step(Step::Ended, now).await?;
+        self.step(Step::Flush, now).await?;
         let epoch = Epoch(self.last_epoch.0 + 1);
         let mut snapshot = self.snapshot(epoch)?;
         let committables = self.outlet.end(epoch).await?;
@@ -366,24 +368,6 @@ impl Running {
         Ok(snapshot)
     }
 
-    async fn hand_on(&mut self, now: Now) -> Result<()> {
-        if self.emitted.is_empty() {
-            return Ok(());
-        }
-        // A window that fires may emit as much as it held.
-        let is_many = self.emitted.len() > MANY_BATCHES;
-        if is_many {
-            self.account_with(self.emitted.iter().map(Batch::memory_bytes).sum())?;
-        }
-        let meter = &self.metrics.outlet;
-        meter.time_polls(self.outlet.write(&mut self.emitted, now.instant, meter)).await?;
-        if is_many {
-            // They are on the books of those that have them now.
-            self.account()?;
-        }
-        Ok(())
-    }
-
     /// Lets other tasks run and keeps the books, every few events.
     async fn breathe(&mut self) -> Result<()> {
         self.events = self.events.wrapping_add(1);
@@ -397,27 +381,21 @@ impl Running {
         Ok(())
     }
 
+    /// Keeps the books of what operators hold and what waits before and after them.
     fn account(&mut self) -> Result<()> {
-        self.account_with(0)
-    }
-
-    /// Keeps the books of what operators hold and what waits before and after them, with
-    /// `emitted_bytes` that are on their way between.
-    fn account_with(&mut self, emitted_bytes: usize) -> Result<()> {
         self.count();
         self.unaccounted_bytes = 0;
         let (inlet, outlet) = (self.inlet.memory(), self.outlet.memory());
         self.metrics.inlet.state_bytes.store(inlet.1 as u64, Ordering::Relaxed);
         self.metrics.outlet.state_bytes.store(outlet.1 as u64, Ordering::Relaxed);
-        let mut now = vec![inlet, outlet, ("Output", emitted_bytes)];
+        let mut now = vec![inlet, outlet];
         now.extend(self.chain.memory());
         let before = std::mem::replace(&mut self.held, now);
         self.memory.change(&before, &self.held)
     }
 
     fn count(&self) {
-        self.metrics.late_rows.store(self.chain.late_rows(), Ordering::Relaxed);
-        self.metrics.untimed_rows.store(self.chain.untimed_rows(), Ordering::Relaxed);
+        self.metrics.note(self.chain.counts());
         if let Inlet::Source(source) = &self.inlet {
             self.metrics.skipped_rows.store(source.skipped_rows(), Ordering::Relaxed);
         }

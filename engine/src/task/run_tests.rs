@@ -217,8 +217,8 @@ async fn many_batches_are_off_the_books_once_they_are_sent() {
     let mut running = Running::start(task).await.expect("starts");
     let times = TimestampMillisecondArray::from_value(0, 8192);
     let rows = RecordBatch::try_new(schema(), vec![Arc::new(times)]).expect("a column");
-    running.emitted = vec![Batch::insert(rows); MANY_BATCHES + 1];
-    running.hand_on(running.now()).await.expect("is sent");
-    assert!(receiver.queued_bytes() >= (MANY_BATCHES + 1) * 8192 * 8);
+    running.push(0, Batch::insert(rows)).await.expect("is sent");
+    running.account().expect("it fits");
+    assert!(receiver.queued_bytes() >= 8192 * 8);
     assert_eq!(memory.held_bytes(), 0);
 }

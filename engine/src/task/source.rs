@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 use super::TaskSplits;
-use super::chain::Chain;
+use super::chain::{Chain, Step};
 use super::pool::{SplitPool, Taken};
 use super::split::OpenSplit;
 use crate::batch::Batch;
@@ -60,7 +60,6 @@ pub(crate) struct SourceDriver {
     limit: Option<u64>,
     emitted_watermark: Watermark,
     said_idle: bool,
-    prepared: Vec<Batch>,
     /// The malformed rows that were skipped in pieces that have ended.
     skipped_rows: u64,
     /// The split that is being read, and the read; without one a piece is being cut.
@@ -137,7 +136,6 @@ impl SourceDriver {
             limit: spec.limit,
             emitted_watermark: Watermark::MIN,
             said_idle: false,
-            prepared: Vec::new(),
             skipped_rows: 0,
             reading: None,
             unasked_since: None,
@@ -425,9 +423,7 @@ impl SourceDriver {
         split.found_rows();
         split.rows += rows.num_rows() as u64;
         let reached_limit = self.limit.is_some_and(|limit| split.rows >= limit);
-        self.prepared.clear();
-        self.prepare.push(0, Batch::insert(rows), now, &mut self.prepared)?;
-        let batch = self.prepared.pop();
+        let batch = self.prepare.run(Step::Rows(0, Batch::insert(rows)), now)?.pop();
         let split = &mut self.splits[index];
         if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
             split.state.watermark = split.state.watermark.max(known);

@@ -25,13 +25,13 @@ fn a_row_waits_for_its_peers_and_is_late_after_them() {
     test.rows("+ 1 20 2\n+ 1 10 1\n+ 1 ~ 9");
     assert_eq!(test.watermark(20), 19);
     test.expect("+ 1 10 1 1 1");
-    assert_eq!(test.operator().untimed_rows(), 1);
+    assert_eq!(test.operator().counts().untimed_rows, 1);
     let state = test.snapshot();
     let mut test = test.restored(&state, 0, 1);
     test.rows("+ 1 19 7\n+ 1 20 4");
     test.watermark(21);
     test.expect("+ 1 20 2 7 4\n+ 1 20 4 7 4");
-    assert_eq!(test.operator().late_rows(), 1);
+    assert_eq!(test.operator().counts().late_rows, 1);
 }
 
 /// Computes each row's frame anew.

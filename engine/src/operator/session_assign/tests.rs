@@ -50,7 +50,7 @@ fn a_row_is_late_only_if_its_session_is_over() {
     test.rows("+ 1 91 1\n + 2 89 2\n + 3 95 3\n + 3 ~ 4");
     test.watermark(i64::MAX);
     test.expect("+ 1 100 0 91 110 109\n + 1 91 1 91 110 109\n + 2 100 0 100 110 109");
-    assert_eq!((test.operator().late_rows(), test.operator().untimed_rows()), (2, 1));
+    assert_eq!((test.operator().counts().late_rows, test.operator().counts().untimed_rows), (2, 1));
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn open_sessions_go_on_after_a_restore_at_another_parallelism() {
     for (subtask, key) in keys.into_iter().enumerate() {
         let mut test = test.restored(&state, subtask, 2);
         test.rows(&format!("+ {key} 91 1\n + {key} 60 2"));
-        assert_eq!(test.operator().late_rows(), 1);
+        assert_eq!(test.operator().counts().late_rows, 1);
         test.watermark(i64::MAX);
         test.expect(&format!("+ {key} 100 0 91 110 109\n + {key} 91 1 91 110 109"));
         assert!(test.snapshot().iter().all(|table| table.name == "passed"));
@@ -120,6 +120,6 @@ proptest! {
         found.extend(test.lines());
         found.sort();
         prop_assert_eq!(found, expected(&rows));
-        prop_assert_eq!(test.operator().late_rows(), 0);
+        prop_assert_eq!(test.operator().counts().late_rows, 0);
     }
 }

@@ -62,7 +62,7 @@ fn rows_of_windows_that_have_fired_are_dropped_and_counted() {
     );
     test.end(0);
     test.expect("+ a 1 2 10 20 19");
-    assert_eq!((test.operator().late_rows(), test.operator().untimed_rows()), (1, 1));
+    assert_eq!((test.operator().counts().late_rows, test.operator().counts().untimed_rows), (1, 1));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_late_row_counts_in_the_hop_windows_that_are_still_open() {
     );
     test.end(0);
     test.expect("+ a 2 3 5 15 14");
-    assert_eq!(test.operator().late_rows(), 1);
+    assert_eq!(test.operator().counts().late_rows, 1);
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn what_was_late_is_late_after_a_restore_for_the_keys_of_each_subtask() {
     merged.rows(&format!("+ {slow} 7\n + {fast} 7\n + {slow} 8\n + {fast} 12"));
     merged.watermark(19);
     merged.expect(&format!("+ {slow} 2 0 10 9\n + {fast} 1 10 20 19"));
-    assert_eq!(merged.operator().late_rows(), 1);
+    assert_eq!(merged.operator().counts().late_rows, 1);
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn attached_windows_fire_by_their_own_end() {
     test.rows("+ 7 0 10");
     test.end(0);
     test.expect("+ 5 5 15 14");
-    assert_eq!((test.operator().late_rows(), test.operator().untimed_rows()), (1, 1));
+    assert_eq!((test.operator().counts().late_rows, test.operator().counts().untimed_rows), (1, 1));
 }
 
 #[test]
