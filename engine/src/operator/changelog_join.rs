@@ -3,13 +3,14 @@
 use arrow::array::{BooleanArray, Int8Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 
+use super::join::cursor::Cursor;
 use super::join::kept::{Arrived, Kept, KeptRows};
 use super::join::kept_state::Side;
 use super::join::keys::{hash_keys, without_nulls};
 use super::join::pairs::{Pairs, Stored};
 use super::join::shape::{JoinShape, Role};
 use super::{Operator, OperatorContext, Output};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::Batch;
 use crate::graph::{ChangelogJoinSpec, OperatorNode};
 use crate::state::pages::Pages;
 use crate::state::{Counts, StateReader, StateWriter};
@@ -33,7 +34,19 @@ pub(super) struct ChangelogJoin {
     sides: [Kept; 2],
     has_ended: [bool; 2],
     key_groups: u16,
-    pairs: Pairs,
+    probing: Option<Probing>,
+}
+
+/// A batch that is being joined.
+struct Probing {
+    side: usize,
+    arrived: Arrived,
+    /// What comes out of its rows that a null keeps from having partners.
+    alone: Option<Batch>,
+    /// How many partners each row has found, where that counts.
+    found: Vec<u32>,
+    cursor: Cursor,
+    now: TimestampMs,
 }
 
 impl ChangelogJoin {
@@ -69,7 +82,7 @@ impl ChangelogJoin {
             equal_nulls: spec.equal_nulls,
             has_ended: [false; 2],
             key_groups: context.key_group_count,
-            pairs: Pairs::default(),
+            probing: None,
         })
     }
 
@@ -124,25 +137,7 @@ impl ChangelogJoin {
         Ok(())
     }
 
-    /// Joins rows with what the other side has; returns how many partners each has found, where that
-    /// counts.
-    fn probe(&mut self, side: usize, arrived: &Arrived, out: &mut Output) -> Result<Vec<u32>> {
-        let is_tracked = self.shape.roles[side].is_tracked();
-        let mut found = vec![0; if is_tracked { arrived.rows.num_rows() } else { 0 }];
-        self.sides[1 - side].prepare(arrived.rows.num_rows());
-        let mut pairs = std::mem::take(&mut self.pairs);
-        for (row, hash) in arrived.hashes.iter().enumerate() {
-            self.sides[1 - side].find(*hash, |stored| pairs.push(row as u32, 0, stored));
-            if pairs.len() >= TARGET_BATCH_ROWS {
-                self.settle(side, arrived, &mut pairs, &mut found, out)?;
-            }
-        }
-        self.settle(side, arrived, &mut pairs, &mut found, out)?;
-        self.pairs = pairs;
-        Ok(found)
-    }
-
-    /// Settles candidates, which are used up. One row may have any number of them.
+    /// Emits what comes of candidates.
     fn settle(
         &mut self,
         side: usize,
@@ -152,30 +147,6 @@ impl ChangelogJoin {
         out: &mut Output,
     ) -> Result<()> {
         self.sides[1 - side].mark(&pairs.stored);
-        if pairs.len() <= 2 * TARGET_BATCH_ROWS {
-            self.settle_some(side, arrived, pairs, found, out)?;
-        } else {
-            for first in (0..pairs.len()).step_by(TARGET_BATCH_ROWS) {
-                let last = pairs.len().min(first + TARGET_BATCH_ROWS);
-                let mut some = pairs.slice(first..last);
-                self.settle_some(side, arrived, &mut some, found, out)?;
-            }
-        }
-        pairs.clear();
-        Ok(())
-    }
-
-    fn settle_some(
-        &mut self,
-        side: usize,
-        arrived: &Arrived,
-        pairs: &mut Pairs,
-        found: &mut [u32],
-        out: &mut Output,
-    ) -> Result<()> {
-        if pairs.is_empty() {
-            return Ok(());
-        }
         let (other, shape) = (1 - side, &self.shape);
         let Kept { rows, partners, is_tracked, .. } = &mut self.sides[other];
         let decoded;
@@ -349,12 +320,12 @@ impl Operator for ChangelogJoin {
         let partners = &self.sides[port].partners;
         let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
         self.emit_alone(port, &arrived, -1, had_partner, out)?;
-        let found = self.probe(port, &arrived, out)?;
-        self.emit_alone(port, &arrived, 1, |row| found[row] > 0, out)?;
-        if let Some(alone) = &alone {
-            out.push(only(alone, 1)?)?;
-        }
-        self.keep(port, arrived, &found, now)
+        let rows = arrived.rows.num_rows();
+        self.sides[1 - port].prepare(rows);
+        let found = vec![0; if self.shape.roles[port].is_tracked() { rows } else { 0 }];
+        self.probing =
+            Some(Probing { side: port, arrived, alone, found, cursor: Cursor::default(), now });
+        self.resume(out)
     }
 
     /// A row may meet one of any age.
@@ -393,8 +364,24 @@ impl Operator for ChangelogJoin {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let Some(mut probing) = self.probing.take() else { return Ok(()) };
+        let (side, hashes) = (probing.side, &probing.arrived.hashes);
+        let find = |row: usize, pairs: &mut Pairs| {
+            self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, 0, stored));
+        };
+        if let Some(mut pairs) = probing.cursor.next(hashes.len(), find) {
+            self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
+            out.pause();
+            self.probing = Some(probing);
+            return Ok(());
+        }
+        let Probing { arrived, alone, found, now, .. } = probing;
+        self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
+        if let Some(alone) = &alone {
+            out.push(only(alone, 1)?)?;
+        }
+        self.keep(side, arrived, &found, now)
     }
 
     fn is_satisfied(&self) -> bool {

@@ -7,6 +7,7 @@ use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::buffer::ScalarBuffer;
 use arrow::compute::take_record_batch;
 
+use super::join::cursor::Cursor;
 use super::join::keys::{
     SharedUnit, TimeColumn, divide, hash_keys, time_columns, without_late, without_nulls,
 };
@@ -16,7 +17,7 @@ use super::join::state::{self, SideRows};
 use super::join::table::Table;
 use super::passed::Passed;
 use super::{Operator, OperatorContext, Output};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::Batch;
 use crate::graph::{IntervalJoinSpec, OperatorNode};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -47,7 +48,20 @@ pub(super) struct IntervalJoin {
     passed: Passed,
     late_rows: u64,
     key_groups: u16,
-    pairs: Pairs,
+    probing: Option<Probing>,
+}
+
+/// A batch that is being joined.
+#[derive(Debug)]
+struct Probing {
+    side: usize,
+    arrived: Arrived,
+    /// The slices of the other side that it has yet to meet.
+    reached: Vec<i64>,
+    /// How far it has met the last of these.
+    cursor: Cursor,
+    /// Which rows have found a partner, where that counts.
+    found: Vec<bool>,
 }
 
 /// Rows of one side whose times fall into one slice.
@@ -63,6 +77,7 @@ struct Slice {
 }
 
 /// Rows that arrive, with what is computed of them once.
+#[derive(Debug)]
 struct Arrived {
     rows: RecordBatch,
     hashes: Vec<u64>,
@@ -100,7 +115,7 @@ impl IntervalJoin {
             passed: Passed::new(context),
             late_rows: 0,
             key_groups: context.key_group_count,
-            pairs: Pairs::default(),
+            probing: None,
         })
     }
 
@@ -147,41 +162,33 @@ impl IntervalJoin {
         slice_of(first.saturating_add(from))..=slice_of(last.saturating_add(to))
     }
 
-    /// Joins rows with what the other side holds; returns which of them found a partner.
-    fn probe(&mut self, side: usize, arrived: &Arrived, out: &mut Output) -> Result<Vec<bool>> {
-        let Arrived { rows, hashes, times } = arrived;
-        let is_tracked = self.shape.roles[side].is_tracked();
-        let mut found = vec![false; if is_tracked { rows.num_rows() } else { 0 }];
-        let (from, to) = self.reach[side];
-        let reached = self.reached(side, times);
-        let slices = self.sides[1 - side].range_mut(reached).map(|(_, slice)| slice);
-        let mut tables = Vec::new();
-        let mut stored_times = Vec::new();
-        for Slice { table, times, marks, last } in slices {
-            table.prepare(rows.num_rows());
-            tables.push(Marked { table, marks });
-            stored_times.push((times, *last));
-        }
-        let mut pairs = std::mem::take(&mut self.pairs);
-        for (index, (stored, last)) in stored_times.into_iter().enumerate() {
-            for (row, (hash, time)) in hashes.iter().zip(times.iter()).enumerate() {
-                let (first, end) = (time.saturating_add(from), time.saturating_add(to));
-                if last.is_none_or(|last| last < first) {
-                    continue;
+    /// Joins rows with some more of what the other side holds; tells whether there was any.
+    fn probe(&mut self, probing: &mut Probing, out: &mut Output) -> Result<bool> {
+        let Probing { side, arrived: Arrived { rows, hashes, times }, reached, cursor, found } =
+            probing;
+        let (from, to) = self.reach[*side];
+        while let Some(slice) =
+            reached.last().and_then(|number| self.sides[1 - *side].get_mut(number))
+        {
+            let find = |row: usize, pairs: &mut Pairs| {
+                let (first, end) = (times[row].saturating_add(from), times[row].saturating_add(to));
+                if slice.last.is_some_and(|last| last >= first) {
+                    slice.table.find(hashes[row], |candidate| {
+                        if (first..=end).contains(&slice.times[candidate as usize]) {
+                            pairs.push(row as u32, 0, candidate);
+                        }
+                    });
                 }
-                tables[index].table.find(*hash, |candidate| {
-                    if (first..=end).contains(&stored[candidate as usize]) {
-                        pairs.push(row as u32, index as u32, candidate);
-                    }
-                });
-                if pairs.len() >= TARGET_BATCH_ROWS {
-                    self.shape.settle(side, rows, &mut tables, &mut pairs, &mut found, out)?;
-                }
+            };
+            if let Some(mut pairs) = cursor.next(hashes.len(), find) {
+                let tables = &mut [Marked { table: &slice.table, marks: &mut slice.marks }];
+                self.shape.settle(*side, rows, tables, &mut pairs, found, out)?;
+                return Ok(true);
             }
+            reached.pop();
+            *cursor = Cursor::default();
         }
-        self.shape.settle(side, rows, &mut tables, &mut pairs, &mut found, out)?;
-        self.pairs = pairs;
-        Ok(found)
+        Ok(false)
     }
 
     /// Keeps the rows for which partners may still come, and settles the others.
@@ -314,8 +321,16 @@ impl Operator for IntervalJoin {
         if arrived.rows.num_rows() == 0 {
             return Ok(());
         }
-        let found = self.probe(port, &arrived, out)?;
-        self.keep(port, &arrived, &found, out)
+        let (rows, numbers) = (arrived.rows.num_rows(), self.reached(port, &arrived.times));
+        let mut reached = Vec::new();
+        for (number, slice) in self.sides[1 - port].range_mut(numbers).rev() {
+            slice.table.prepare(rows);
+            reached.push(*number);
+        }
+        let found = vec![false; if self.shape.roles[port].is_tracked() { rows } else { 0 }];
+        self.probing =
+            Some(Probing { side: port, arrived, reached, cursor: Cursor::default(), found });
+        self.resume(out)
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
@@ -349,8 +364,14 @@ impl Operator for IntervalJoin {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let Some(mut probing) = self.probing.take() else { return Ok(()) };
+        if self.probe(&mut probing, out)? {
+            out.pause();
+            self.probing = Some(probing);
+            return Ok(());
+        }
+        self.keep(probing.side, &probing.arrived, &probing.found, out)
     }
 
     fn is_satisfied(&self) -> bool {

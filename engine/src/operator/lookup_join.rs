@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use arrow::array::{AsArray, BooleanArray, Int8Array, RecordBatch, UInt32Array};
+use arrow::buffer::NullBuffer;
 use arrow::compute::{concat_batches, take};
 use datafusion::common::JoinType;
 
+use super::join::cursor::Cursor;
 use super::join::keys::{divide, hash_keys, without_nulls};
 use super::join::pairs::Pairs;
 use super::join::shape::JoinShape;
 use super::join::table::Table;
 use super::{Operator, OperatorContext, Output};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::Batch;
 use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -33,7 +35,19 @@ pub(super) struct LookupJoin {
     table: Table,
     is_complete: bool,
     writes_table: bool,
-    pairs: Pairs,
+    probing: Option<Probing>,
+}
+
+/// A batch of the stream that is being joined.
+#[derive(Debug)]
+struct Probing {
+    batch: Batch,
+    hashes: Vec<u64>,
+    /// Which rows have no null in their keys.
+    valid: Option<NullBuffer>,
+    /// Which have found a partner, where that counts.
+    found: Vec<bool>,
+    cursor: Cursor,
 }
 
 impl LookupJoin {
@@ -60,7 +74,7 @@ impl LookupJoin {
             table: Table::default(),
             is_complete: false,
             writes_table: context.subtask == 0,
-            pairs: Pairs::default(),
+            probing: None,
         })
     }
 
@@ -79,23 +93,13 @@ impl LookupJoin {
         self.table.seal()
     }
 
-    fn probe(&mut self, batch: &Batch, out: &mut Output) -> Result<()> {
+    fn probe(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
         let rows = batch.rows();
         let hashes = hash_keys(rows, &self.keys[STREAM])?;
         let valid = without_nulls(rows, self.keys[STREAM].iter().copied());
-        let mut found = vec![false; if self.is_outer { rows.num_rows() } else { 0 }];
-        let mut pairs = std::mem::take(&mut self.pairs);
-        for (row, hash) in hashes.iter().enumerate() {
-            if valid.as_ref().is_none_or(|valid| valid.is_valid(row)) {
-                self.table.find(*hash, |stored| pairs.push(row as u32, 0, stored));
-            }
-            if pairs.len() >= TARGET_BATCH_ROWS {
-                self.emit_pairs(batch, &mut pairs, &mut found, out)?;
-            }
-        }
-        self.emit_pairs(batch, &mut pairs, &mut found, out)?;
-        self.pairs = pairs;
-        if self.is_outer { self.emit_unmatched(batch, &found, out) } else { Ok(()) }
+        let found = vec![false; if self.is_outer { rows.num_rows() } else { 0 }];
+        self.probing = Some(Probing { batch, hashes, valid, found, cursor: Cursor::default() });
+        self.resume(out)
     }
 
     fn emit_pairs(
@@ -105,9 +109,6 @@ impl LookupJoin {
         found: &mut [bool],
         out: &mut Output,
     ) -> Result<()> {
-        if pairs.is_empty() {
-            return Ok(());
-        }
         let tables = [&self.table];
         self.shape.verify(STREAM, batch.rows(), &tables, pairs)?;
         if !pairs.is_empty() {
@@ -121,7 +122,7 @@ impl LookupJoin {
         if self.is_outer {
             pairs.probe.iter().for_each(|row| found[*row as usize] = true);
         }
-        pairs.clear();
+
         Ok(())
     }
 
@@ -157,7 +158,7 @@ impl Operator for LookupJoin {
         out: &mut Output,
     ) -> Result<()> {
         if port == STREAM {
-            return self.probe(&batch, out);
+            return self.probe(batch, out);
         }
         if batch.weights().is_some() {
             return Err(Error::Internal("the table of a lookup join takes rows back".to_owned()));
@@ -194,8 +195,21 @@ impl Operator for LookupJoin {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let Some(mut probing) = self.probing.take() else { return Ok(()) };
+        let Probing { batch, hashes, valid, found, cursor } = &mut probing;
+        let find = |row: usize, pairs: &mut Pairs| {
+            if valid.as_ref().is_none_or(|valid| valid.is_valid(row)) {
+                self.table.find(hashes[row], |stored| pairs.push(row as u32, 0, stored));
+            }
+        };
+        if let Some(mut pairs) = cursor.next(hashes.len(), find) {
+            self.emit_pairs(batch, &mut pairs, found, out)?;
+            out.pause();
+            self.probing = Some(probing);
+            return Ok(());
+        }
+        if self.is_outer { self.emit_unmatched(batch, found, out) } else { Ok(()) }
     }
 
     fn is_satisfied(&self) -> bool {

@@ -37,6 +37,8 @@ pub(super) struct TopN {
     is_dirty: Pages<bool>,
     /// What was emitted of them.
     before: Vec<Shown>,
+    /// How many of them the flush that is under way has done.
+    flushed: usize,
     /// Whether rows beyond the wanted ones are dropped.
     drops_rest: bool,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
@@ -66,6 +68,7 @@ impl TopN {
             dirty: Vec::new(),
             is_dirty: Pages::default(),
             before: Vec::new(),
+            flushed: 0,
             emits,
             is_over: false,
             windows: Windows::new(spec, context)?,
@@ -80,35 +83,31 @@ impl TopN {
         self.dirty.push((id, self.before.len()));
         if self.emits {
             let mut before = std::mem::take(&mut self.before);
-            self.show(id, &mut |shown| before.push(shown));
+            self.show(id, &mut before);
             self.before = before;
         }
     }
 
-    /// Emits what groups differ in from what was emitted of them.
-    fn emit_changes(&mut self, dirty: &[(u32, usize)], out: &mut Output) -> Result<()> {
-        let before = std::mem::take(&mut self.before);
+    /// Returns about a batch of what the next dirty groups differ in from what was emitted of them.
+    fn next_changes(&mut self) -> Vec<Change> {
         let by_number = self.spec.numbered && self.spec.ranking == Ranking::RowNumber;
         let (mut changed, mut after) = (Vec::new(), Vec::new());
-        for (index, (id, first)) in dirty.iter().enumerate() {
-            let end = dirty.get(index + 1).map_or(before.len(), |(_, next)| *next);
+        while changed.len() < TARGET_BATCH_ROWS
+            && let Some(&(id, first)) = self.dirty.get(self.flushed)
+        {
+            self.flushed += 1;
+            let end = self.dirty.get(self.flushed).map_or(self.before.len(), |(_, next)| *next);
             after.clear();
-            self.show(*id, &mut |shown| after.push(shown));
-            let differs = |weight, shown| changed.push(Change { group: *id, shown, weight });
+            self.show(id, &mut after);
+            let differs = |weight, shown| changed.push(Change { group: id, shown, weight });
             let compare = |one: &Shown, other: &Shown| self.compare(one, other);
-            changes(&before[*first..end], &after, by_number, compare, differs);
-            self.is_dirty[*id as usize] = false;
-            if changed.len() >= TARGET_BATCH_ROWS {
-                self.emit(&mut changed, out)?;
-            }
+            changes(&self.before[first..end], &after, by_number, compare, differs);
+            self.is_dirty[id as usize] = false;
         }
-        if !changed.is_empty() {
-            self.emit(&mut changed, out)?;
-        }
-        Ok(())
+        changed
     }
 
-    fn emit(&mut self, changed: &mut Vec<Change>, out: &mut Output) -> Result<()> {
+    fn emit(&self, changed: &[Change], out: &mut Output) -> Result<()> {
         let ids: Vec<u32> = changed.iter().map(|change| change.group).collect();
         let places: Vec<Place> = changed.iter().map(|change| change.shown.place).collect();
         let mut columns = self.groups.decode(&ids, &places)?.columns().to_vec();
@@ -120,7 +119,7 @@ impl TopN {
         let rows = RecordBatch::try_new(self.output.clone(), columns)
             .map_err(|error| Error::compute("number rows", error))?;
         let weights = Int8Array::from_iter_values(changed.iter().map(|change| change.weight));
-        changed.clear();
+
         if self.spec.emit == Emit::Final {
             return out.push(Batch::insert(rows));
         }
@@ -175,8 +174,8 @@ impl Operator for TopN {
         if let Some(windows) = &mut self.windows {
             let new: Vec<u32> = self.dirty.drain(..).map(|(id, _)| id).collect();
             let complete = windows.advance(&new, &self.groups, watermark)?;
-            self.emit_changes(&complete.iter().map(|id| (*id, 0)).collect::<Vec<_>>(), out)?;
-            self.groups.remove(complete);
+            self.dirty.extend(complete.into_iter().map(|id| (id, 0)));
+            self.resume(out)?;
             return Ok(watermark);
         }
         if watermark < Watermark::MAX {
@@ -191,7 +190,10 @@ impl Operator for TopN {
     fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
         if self.groups.next_sweep().is_some_and(|sweep| sweep <= now) {
             self.flush(out)?;
-            self.groups.sweep(now);
+            // Where that has paused, the timer stays due.
+            if self.dirty.is_empty() {
+                self.groups.sweep(now);
+            }
         }
         Ok(None)
     }
@@ -205,16 +207,25 @@ impl Operator for TopN {
     }
 
     fn flush(&mut self, out: &mut Output) -> Result<()> {
-        if !self.emits || self.dirty.is_empty() {
-            return Ok(());
-        }
-        let dirty = std::mem::take(&mut self.dirty);
-        self.emit_changes(&dirty, out)?;
-        self.groups.tidy(dirty.into_iter().map(|(id, _)| id));
-        Ok(())
+        if self.emits { self.resume(out) } else { Ok(()) }
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        for changed in self.next_changes().chunks(2 * TARGET_BATCH_ROWS) {
+            self.emit(changed, out)?;
+        }
+        if self.flushed < self.dirty.len() {
+            out.pause();
+            return Ok(());
+        }
+        self.flushed = 0;
+        self.before.clear();
+        let done = self.dirty.drain(..).map(|(id, _)| id);
+        if self.windows.is_some() {
+            self.groups.remove(done.collect());
+        } else {
+            self.groups.tidy(done);
+        }
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use arrow::datatypes::SchemaRef;
 use super::window::{Span, milliseconds, window_columns};
 use super::window_clock::WindowClock;
 use super::{Operator, Output};
-use crate::batch::Batch;
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{Window, WindowSpec};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -25,6 +25,8 @@ pub(super) struct WindowAssign {
     clock: WindowClock,
     schema: SchemaRef,
     untimed_rows: u64,
+    /// Rows that have not got their windows yet, and when they came.
+    rest: Option<(Batch, TimestampMs)>,
 }
 
 impl WindowAssign {
@@ -42,7 +44,18 @@ impl WindowAssign {
         };
         window.validate()?;
         let clock = WindowClock::new(window);
-        Ok(Self { window, time, clock, schema: Arc::clone(schema), untimed_rows: 0 })
+        Ok(Self { window, time, clock, schema: Arc::clone(schema), untimed_rows: 0, rest: None })
+    }
+
+    /// Returns how many rows fill a batch, once for each of their windows.
+    fn rows_at_once(&self) -> usize {
+        match self.window {
+            Window::Tumble { .. } => usize::MAX,
+            Window::Hop { size_ms, slide_ms: step_ms, .. }
+            | Window::Cumulate { size_ms, step_ms, .. } => {
+                TARGET_BATCH_ROWS.div_ceil((size_ms / step_ms) as usize)
+            }
+        }
     }
 
     /// Returns per output row the input row and its window.
@@ -81,6 +94,14 @@ impl Operator for WindowAssign {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
+        let (rows, taken) = (batch.num_rows(), self.rows_at_once());
+        let batch = if rows > taken {
+            self.rest = Some((batch.slice(taken, rows - taken), now));
+            out.pause();
+            batch.slice(0, taken)
+        } else {
+            batch
+        };
         let before = self.untimed_rows;
         let (rows, windows) = self.assign(&batch, now)?;
         let once_each = rows.len() == batch.num_rows() && self.untimed_rows == before;
@@ -117,8 +138,8 @@ impl Operator for WindowAssign {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        self.rest.take().map_or(Ok(()), |(rest, now)| self.process(0, rest, now, out))
     }
 
     fn is_satisfied(&self) -> bool {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 
+use super::join::cursor::Cursor;
 use super::join::keys::{
     SharedUnit, TimeColumn, divide, hash_keys, time_columns, without_late, without_nulls,
 };
@@ -14,7 +15,7 @@ use super::join::state::{self, SideRows};
 use super::join::table::Table;
 use super::passed::Passed;
 use super::{Operator, OperatorContext, Output};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::Batch;
 use crate::graph::{OperatorNode, WindowJoinSpec};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -38,6 +39,48 @@ pub(super) struct WindowJoin {
     passed: Passed,
     late_rows: u64,
     key_groups: u16,
+    firing: Firing,
+}
+
+/// How far the first window has been joined.
+#[derive(Debug, Default)]
+struct Firing {
+    /// Which right rows have found a partner, where that counts.
+    marks: Vec<bool>,
+    /// The left batch at hand, how far that is, and the same of its rows.
+    batch: usize,
+    cursor: Cursor,
+    found: Vec<bool>,
+}
+
+impl Firing {
+    /// Emits some more of a window; tells whether that was all.
+    fn go_on(
+        &mut self,
+        shape: &JoinShape,
+        [left, right]: &mut [Table; 2],
+        out: &mut Output,
+    ) -> Result<bool> {
+        let tracked = |side: usize, rows| if shape.roles[side].is_tracked() { rows } else { 0 };
+        self.marks.resize(tracked(1, right.len()), false);
+        while let Some(rows) = left.batches().get(self.batch) {
+            self.found.resize(tracked(0, rows.num_rows()), false);
+            right.prepare(left.len());
+            let hashes = left.batch_hashes(self.batch);
+            let find = |row: usize, pairs: &mut Pairs| {
+                right.find(hashes[row], |stored| pairs.push(row as u32, 0, stored));
+            };
+            if let Some(mut pairs) = self.cursor.next(hashes.len(), find) {
+                let tables = &mut [Marked { table: right, marks: &mut self.marks }];
+                shape.settle(0, rows, tables, &mut pairs, &mut self.found, out)?;
+                return Ok(false);
+            }
+            shape.settle_alone(0, rows, &std::mem::take(&mut self.found), |_| true, out)?;
+            (self.batch, self.cursor) = (self.batch + 1, Cursor::default());
+        }
+        shape.settle_table(1, right, &std::mem::take(self).marks, out)?;
+        Ok(true)
+    }
 }
 
 impl WindowJoin {
@@ -72,6 +115,7 @@ impl WindowJoin {
             passed: Passed::new(context),
             late_rows: 0,
             key_groups: context.key_group_count,
+            firing: Firing::default(),
         })
     }
 
@@ -114,37 +158,6 @@ impl WindowJoin {
         let hashes = hash_keys(rows, &self.keys[side])?;
         self.windows.entry(end).or_default()[side].push(rows, &hashes)
     }
-
-    fn fire(&self, [left, mut right]: [Table; 2], out: &mut Output) -> Result<()> {
-        let is_marked = self.shape.roles[1].is_tracked();
-        let mut marks = vec![false; if is_marked { right.len() } else { 0 }];
-        right.prepare(left.len());
-        let mut tables = [Marked { table: &right, marks: &mut marks }];
-        for (batch, rows) in left.batches().iter().enumerate() {
-            self.join(rows, left.batch_hashes(batch), &mut tables, out)?;
-        }
-        self.shape.settle_table(1, &right, &marks, out)
-    }
-
-    fn join(
-        &self,
-        rows: &RecordBatch,
-        hashes: &[u64],
-        tables: &mut [Marked<'_>; 1],
-        out: &mut Output,
-    ) -> Result<()> {
-        let is_tracked = self.shape.roles[0].is_tracked();
-        let mut found = vec![false; if is_tracked { rows.num_rows() } else { 0 }];
-        let mut pairs = Pairs::default();
-        for (row, hash) in hashes.iter().enumerate() {
-            tables[0].table.find(*hash, |stored| pairs.push(row as u32, 0, stored));
-            if pairs.len() >= TARGET_BATCH_ROWS {
-                self.shape.settle(0, rows, tables, &mut pairs, &mut found, out)?;
-            }
-        }
-        self.shape.settle(0, rows, tables, &mut pairs, &mut found, out)?;
-        self.shape.settle_alone(0, rows, &found, |_| true, out)
-    }
 }
 
 impl Operator for WindowJoin {
@@ -179,14 +192,7 @@ impl Operator for WindowJoin {
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         self.passed.advance(watermark.0);
-        while let Some(window) = self.windows.first_entry() {
-            let end = *window.key();
-            if !self.is_over(end, self.passed.for_all()) {
-                break;
-            }
-            let tables = self.windows.remove(&end).expect("the window was just seen");
-            self.fire(tables, out)?;
-        }
+        self.resume(out)?;
         Ok(watermark)
     }
 
@@ -210,7 +216,20 @@ impl Operator for WindowJoin {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        while self
+            .windows
+            .keys()
+            .next()
+            .is_some_and(|end| self.is_over(*end, self.passed.for_all()))
+            && let Some(mut window) = self.windows.first_entry()
+        {
+            if !self.firing.go_on(&self.shape, window.get_mut(), out)? {
+                out.pause();
+                break;
+            }
+            window.remove();
+        }
         Ok(())
     }
 

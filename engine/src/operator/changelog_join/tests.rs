@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::super::testing::Harness;
 use super::*;
+use crate::batch::TARGET_BATCH_ROWS;
 use crate::graph::{ChangelogMode, OperatorSpec};
 use crate::operator::join::testing::{compare, greater};
 

@@ -22,8 +22,8 @@ pub(super) struct Change {
 }
 
 impl TopN {
-    /// Numbers the rows of a group and gives those whose numbers are wanted.
-    pub(super) fn show(&self, id: u32, give: &mut dyn FnMut(Shown)) {
+    /// Numbers the rows of a group and adds those whose numbers are wanted.
+    pub(super) fn show(&self, id: u32, shown: &mut Vec<Shown>) {
         let ranking = self.spec.ranking;
         let (mut seen, mut number) = (0_u64, 0_u64);
         let mut before: Option<&[u8]> = None;
@@ -51,7 +51,7 @@ impl TopN {
                     return false;
                 }
                 if number > self.spec.offset {
-                    give(Shown { place: row.place, number });
+                    shown.push(Shown { place: row.place, number });
                 }
             }
             true
@@ -91,29 +91,13 @@ pub(super) fn changes(
         }
         return;
     }
-    let mut new_rows = Vec::new();
-    let (mut old, mut new) = (before.iter().peekable(), after.iter().peekable());
-    loop {
-        let order = match (old.peek(), new.peek()) {
-            (Some(old), Some(new)) => compare(old, new),
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (None, None) => break,
-        };
-        if order.is_le()
-            && let Some(gone) = old.next()
-            && order.is_lt()
-        {
-            give(-1, *gone);
+    for (weight, these, others) in [(-1, before, after), (1, after, before)] {
+        let mut others = others.iter().peekable();
+        for row in these {
+            while others.next_if(|other| compare(other, row).is_lt()).is_some() {}
+            if others.next_if(|other| compare(other, row).is_eq()).is_none() {
+                give(weight, *row);
+            }
         }
-        if order.is_ge()
-            && let Some(come) = new.next()
-            && order.is_gt()
-        {
-            new_rows.push(*come);
-        }
-    }
-    for new in new_rows {
-        give(1, new);
     }
 }
