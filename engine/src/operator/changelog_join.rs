@@ -157,10 +157,10 @@ impl ChangelogJoin {
                 (&decoded.0, Some((&**counted, decoded.1.as_slice())))
             }
         };
-        shape.verify(side, &arrived.rows, &[table], pairs)?;
+        shape.verify(side, &arrived.rows, table, pairs)?;
         let number = |stored: &Stored| match counted {
-            None => stored.row,
-            Some((_, ids)) => ids[stored.row as usize],
+            None => *stored,
+            Some((_, ids)) => ids[*stored as usize],
         };
         let turned = if *is_tracked {
             count_partners(arrived, pairs, partners, number)
@@ -182,13 +182,13 @@ impl ChangelogJoin {
             if rows.is_empty() {
                 return Ok(());
             }
-            let rows = shape.stored_alone(other, &[table], &rows)?;
+            let rows = shape.stored_alone(other, table, &rows)?;
             out.push(weighted(shape.marked(rows, has_partner)?, weight)?)
         };
         emit_stored(&turned.first, false, -1, out)?;
         emit_stored(&turned.last, true, -1, out)?;
         if shape.emits_pairs() && !pairs.is_empty() {
-            let rows = shape.assemble(side, &arrived.rows, &[table], pairs)?;
+            let rows = shape.assemble(side, &arrived.rows, table, pairs)?;
             out.push(changed(rows, arrived, &pairs.probe)?)?;
         }
         emit_stored(&turned.first, true, 1, out)?;
@@ -368,7 +368,7 @@ impl Operator for ChangelogJoin {
         let Some(mut probing) = self.probing.take() else { return Ok(()) };
         let (side, hashes) = (probing.side, &probing.arrived.hashes);
         let find = |row: usize, pairs: &mut Pairs| {
-            self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, 0, stored));
+            self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, stored));
         };
         if let Some(mut pairs) = probing.cursor.next(hashes.len(), find) {
             self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;

@@ -175,14 +175,14 @@ impl IntervalJoin {
                 if slice.last.is_some_and(|last| last >= first) {
                     slice.table.find(hashes[row], |candidate| {
                         if (first..=end).contains(&slice.times[candidate as usize]) {
-                            pairs.push(row as u32, 0, candidate);
+                            pairs.push(row as u32, candidate);
                         }
                     });
                 }
             };
-            if let Some(mut pairs) = cursor.next(hashes.len(), find) {
-                let tables = &mut [Marked { table: &slice.table, marks: &mut slice.marks }];
-                self.shape.settle(*side, rows, tables, &mut pairs, found, out)?;
+            if let Some(pairs) = cursor.next(hashes.len(), find) {
+                let table = Marked { table: &slice.table, marks: &mut slice.marks };
+                self.shape.settle(*side, rows, table, pairs, found, out)?;
                 return Ok(true);
             }
             reached.pop();

@@ -109,10 +109,9 @@ impl LookupJoin {
         found: &mut [bool],
         out: &mut Output,
     ) -> Result<()> {
-        let tables = [&self.table];
-        self.shape.verify(STREAM, batch.rows(), &tables, pairs)?;
+        self.shape.verify(STREAM, batch.rows(), &self.table, pairs)?;
         if !pairs.is_empty() {
-            let rows = self.shape.assemble(STREAM, batch.rows(), &tables, pairs)?;
+            let rows = self.shape.assemble(STREAM, batch.rows(), &self.table, pairs)?;
             let weights = weights_at(batch, &pairs.probe)?;
             out.push(match weights {
                 None => Batch::insert(rows),
@@ -200,7 +199,7 @@ impl Operator for LookupJoin {
         let Probing { batch, hashes, valid, found, cursor } = &mut probing;
         let find = |row: usize, pairs: &mut Pairs| {
             if valid.as_ref().is_none_or(|valid| valid.is_valid(row)) {
-                self.table.find(hashes[row], |stored| pairs.push(row as u32, 0, stored));
+                self.table.find(hashes[row], |stored| pairs.push(row as u32, stored));
             }
         };
         if let Some(mut pairs) = cursor.next(hashes.len(), find) {

@@ -68,11 +68,11 @@ impl Firing {
             right.prepare(left.len());
             let hashes = left.batch_hashes(self.batch);
             let find = |row: usize, pairs: &mut Pairs| {
-                right.find(hashes[row], |stored| pairs.push(row as u32, 0, stored));
+                right.find(hashes[row], |stored| pairs.push(row as u32, stored));
             };
-            if let Some(mut pairs) = self.cursor.next(hashes.len(), find) {
-                let tables = &mut [Marked { table: right, marks: &mut self.marks }];
-                shape.settle(0, rows, tables, &mut pairs, &mut self.found, out)?;
+            if let Some(pairs) = self.cursor.next(hashes.len(), find) {
+                let table = Marked { table: right, marks: &mut self.marks };
+                shape.settle(0, rows, table, pairs, &mut self.found, out)?;
                 return Ok(false);
             }
             shape.settle_alone(0, rows, &std::mem::take(&mut self.found), |_| true, out)?;

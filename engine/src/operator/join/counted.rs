@@ -120,10 +120,8 @@ impl CountedRows {
     /// Returns the stored rows of pairs as a table, which the pairs name from then on, and the number
     /// of each.
     pub(in crate::operator) fn decode(&self, pairs: &mut Pairs) -> Result<(Table, Vec<u32>)> {
-        let ids: Vec<u32> = pairs.stored.iter().map(|stored| stored.row).collect();
-        for (place, stored) in pairs.stored.iter_mut().enumerate() {
-            stored.row = place as u32;
-        }
+        let places = (0..pairs.len() as u32).collect();
+        let ids = std::mem::replace(&mut pairs.stored, places);
         let mut table = Table::default();
         table.push(&self.rows(&ids)?, &vec![0; ids.len()])?;
         Ok((table, ids))
@@ -141,7 +139,7 @@ impl CountedRows {
 
     /// Repeats each pair as often as its row is there.
     pub(in crate::operator) fn repeat_pairs(&self, pairs: &mut Pairs, ids: &[u32]) {
-        let copies = |stored: &Stored| self.joined(ids[stored.row as usize]);
+        let copies = |stored: &Stored| self.joined(ids[*stored as usize]);
         if pairs.stored.iter().all(|stored| copies(stored) == 1) {
             return;
         }
@@ -156,7 +154,7 @@ impl CountedRows {
     /// Repeats each row as often as it is there.
     pub(in crate::operator) fn repeat(&self, rows: Vec<Stored>, ids: &[u32]) -> Vec<Stored> {
         let repeated =
-            |stored: Stored| std::iter::repeat_n(stored, self.joined(ids[stored.row as usize]));
+            |stored: Stored| std::iter::repeat_n(stored, self.joined(ids[stored as usize]));
         rows.into_iter().flat_map(repeated).collect()
     }
 

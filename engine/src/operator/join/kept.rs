@@ -148,10 +148,10 @@ impl Kept {
             _ if !self.is_tracked => {}
             KeptRows::Appended(appended) => {
                 for it in rows {
-                    appended.changed.mark(it.row);
+                    appended.changed.mark(*it);
                 }
             }
-            KeptRows::Counted(counted) => rows.iter().for_each(|it| counted.table.mark(&[it.row])),
+            KeptRows::Counted(counted) => counted.table.mark(rows),
         }
     }
 

@@ -8,14 +8,8 @@ use arrow::compute::{interleave, take};
 use super::table::Table;
 use crate::{Error, Result};
 
-/// A row of one of the tables that are probed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::operator) struct Stored {
-    /// Which of the tables.
-    pub(in crate::operator) table: u32,
-    /// The row's number there.
-    pub(in crate::operator) row: u32,
-}
+/// The number of a row in the table that is probed.
+pub(in crate::operator) type Stored = u32;
 
 /// Pairs of a row of the probing batch and one in a table.
 #[derive(Debug, Default)]
@@ -27,9 +21,9 @@ pub(in crate::operator) struct Pairs {
 impl Pairs {
     /// Adds a pair.
     #[inline]
-    pub(in crate::operator) fn push(&mut self, probe: u32, table: u32, row: u32) {
+    pub(in crate::operator) fn push(&mut self, probe: u32, stored: Stored) {
         self.probe.push(probe);
-        self.stored.push(Stored { table, row });
+        self.stored.push(stored);
     }
 
     /// Returns the number of pairs.
@@ -46,12 +40,6 @@ impl Pairs {
     pub(in crate::operator) fn slice(&self, range: Range<usize>) -> Self {
         let (probe, stored) = (&self.probe[range.clone()], &self.stored[range]);
         Self { probe: probe.to_vec(), stored: stored.to_vec() }
-    }
-
-    /// Removes all.
-    pub(in crate::operator) fn clear(&mut self) {
-        self.probe.clear();
-        self.stored.clear();
     }
 
     /// Keeps those for which the mask is true; null counts as false.
@@ -76,11 +64,11 @@ impl Pairs {
 #[derive(Debug)]
 pub(in crate::operator) struct Picked<'a> {
     batches: Vec<&'a RecordBatch>,
-    rows: Rows,
+    rows: Places,
 }
 
 #[derive(Debug)]
-enum Rows {
+enum Places {
     /// All rows of the only batch, in order.
     All,
     /// Rows of the only batch.
@@ -95,42 +83,43 @@ impl<'a> Picked<'a> {
         let all = rows.len() == batch.num_rows()
             && rows.iter().enumerate().all(|(place, row)| place == *row as usize);
         let rows = if all {
-            Rows::All
+            Places::All
         } else {
-            Rows::One(UInt32Array::from_iter_values(rows.iter().copied()))
+            Places::One(UInt32Array::from_iter_values(rows.iter().copied()))
         };
         Self { batches: vec![batch], rows }
     }
 
-    /// Picks rows of tables.
-    pub(in crate::operator) fn of_tables(tables: &[&'a Table], stored: &[Stored]) -> Self {
-        if let [table] = tables
-            && let [batch] = table.batches()
-        {
-            let rows = UInt32Array::from_iter_values(stored.iter().map(|stored| stored.row));
-            return Self { batches: vec![batch], rows: Rows::One(rows) };
-        }
-        let mut batches = Vec::new();
-        let mut first_batch = Vec::with_capacity(tables.len());
-        for table in tables {
-            first_batch.push(batches.len());
-            batches.extend(table.batches());
-        }
-        let locate = |stored: &Stored| {
-            let table = stored.table as usize;
-            let (batch, row) = tables[table].locate(stored.row);
-            (first_batch[table] + batch, row)
+    /// Picks rows of a table. Gathering costs something for each batch, so those without any are left out.
+    pub(in crate::operator) fn of_table(table: &'a Table, stored: &[Stored]) -> Self {
+        let (mut batches, mut picked) = (Vec::new(), vec![None; table.batches().len()]);
+        let (mut last, mut numbers) = (0, 0..0);
+        let locate = |number: &Stored| {
+            if !numbers.contains(number) {
+                let (index, row) = table.locate(*number);
+                let (batch, first) = (&table.batches()[index], number - row as u32);
+                numbers = first..first + batch.num_rows() as u32;
+                last = *picked[index].get_or_insert_with(|| {
+                    batches.push(batch);
+                    batches.len() - 1
+                });
+            }
+            (last, (number - numbers.start) as usize)
         };
-        let rows = Rows::Many(stored.iter().map(locate).collect());
-        Self { batches, rows }
+        match table.batches() {
+            [batch, more @ ..] if more.is_empty() || stored.is_empty() => {
+                Self::of_batch(batch, stored)
+            }
+            _ => Self { rows: Places::Many(stored.iter().map(locate).collect()), batches },
+        }
     }
 
     /// Gathers a column.
     pub(in crate::operator) fn column(&self, index: usize) -> Result<ArrayRef> {
         let gathered = match &self.rows {
-            Rows::All => return Ok(self.batches[0].column(index).clone()),
-            Rows::One(rows) => take(self.batches[0].column(index), rows, None),
-            Rows::Many(rows) => {
+            Places::All => return Ok(self.batches[0].column(index).clone()),
+            Places::One(rows) => take(self.batches[0].column(index), rows, None),
+            Places::Many(rows) => {
                 let arrays: Vec<&dyn Array> =
                     self.batches.iter().map(|batch| batch.column(index).as_ref()).collect();
                 interleave(&arrays, rows)

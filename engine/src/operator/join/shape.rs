@@ -15,7 +15,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use super::keys::{equal, not_distinct};
 use super::pairs::{Pairs, Picked, Stored};
 use super::table::Table;
-use crate::batch::Batch;
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{OperatorNode, OperatorSpec};
 use crate::operator::Output;
 use crate::{Error, Result};
@@ -113,17 +113,17 @@ impl JoinShape {
         !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti | Role::Mark))
     }
 
-    /// Keeps the candidates that join. `rows` are of side `side`, the tables of the other.
+    /// Keeps the candidates that join. `rows` are of side `side`, the table of the other.
     pub(in crate::operator) fn verify(
         &self,
         side: usize,
         rows: &RecordBatch,
-        tables: &[&Table],
+        table: &Table,
         pairs: &mut Pairs,
     ) -> Result<()> {
         for (probe_key, stored_key) in self.keys[side].iter().zip(&self.keys[1 - side]) {
             let probe = Picked::of_batch(rows, &pairs.probe).column(*probe_key)?;
-            let stored = Picked::of_tables(tables, &pairs.stored).column(*stored_key)?;
+            let stored = Picked::of_table(table, &pairs.stored).column(*stored_key)?;
             let compare = if self.equal_nulls { not_distinct } else { equal };
             pairs.retain(&compare(&probe, &stored)?);
         }
@@ -131,7 +131,7 @@ impl JoinShape {
             && !pairs.is_empty()
         {
             let probe = Picked::of_batch(rows, &pairs.probe);
-            let stored = Picked::of_tables(tables, &pairs.stored);
+            let stored = Picked::of_table(table, &pairs.stored);
             let [left, right] = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
             pairs.retain(&filter.evaluate(left, right, pairs.len())?);
         }
@@ -143,11 +143,11 @@ impl JoinShape {
         &self,
         side: usize,
         rows: &RecordBatch,
-        tables: &[&Table],
+        table: &Table,
         pairs: &Pairs,
     ) -> Result<RecordBatch> {
         let probe = Picked::of_batch(rows, &pairs.probe);
-        let stored = Picked::of_tables(tables, &pairs.stored);
+        let stored = Picked::of_table(table, &pairs.stored);
         let sides = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
         let mut columns = Vec::with_capacity(self.output.fields().len());
         for (schema, picked) in self.schemas.iter().zip(sides) {
@@ -197,14 +197,14 @@ impl JoinShape {
         self.output_rows(columns, count)
     }
 
-    /// Gathers rows of tables that come out alone.
+    /// Gathers rows of a table that come out alone.
     pub(in crate::operator) fn stored_alone(
         &self,
         side: usize,
-        tables: &[&Table],
+        table: &Table,
         stored: &[Stored],
     ) -> Result<RecordBatch> {
-        let picked = Picked::of_tables(tables, stored);
+        let picked = Picked::of_table(table, stored);
         let fields = self.schemas[side].fields().len();
         let columns = (0..fields).map(|index| picked.column(index)).collect::<Result<Vec<_>>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(stored.len()));
@@ -220,35 +220,31 @@ impl JoinShape {
     }
 
     /// Settles candidates: keeps those that join, emits what comes of them, and notes who has
-    /// found a partner. `rows` are of side `side`; `tables` with their marks are of the other.
-    /// The pairs are used up.
+    /// found a partner. `rows` are of side `side`; the table is of the other.
     pub(in crate::operator) fn settle(
         &self,
         side: usize,
         rows: &RecordBatch,
-        tables: &mut [Marked<'_>],
-        pairs: &mut Pairs,
+        Marked { table, marks }: Marked<'_>,
+        mut pairs: Pairs,
         found: &mut [bool],
         out: &mut Output,
     ) -> Result<()> {
-        if pairs.is_empty() {
-            return Ok(());
-        }
-        let views: Vec<&Table> = tables.iter().map(|marked| marked.table).collect();
-        self.verify(side, rows, &views, pairs)?;
+        self.verify(side, rows, table, &mut pairs)?;
         if self.emits_pairs() && !pairs.is_empty() {
-            out.push(Batch::insert(self.assemble(side, rows, &views, pairs)?))?;
+            out.push(Batch::insert(self.assemble(side, rows, table, &pairs)?))?;
         }
         if self.roles[side].is_tracked() {
             pairs.probe.iter().for_each(|row| found[*row as usize] = true);
         }
         if self.roles[1 - side].is_tracked() {
-            let newly = mark(tables, &pairs.stored);
+            let mut newly = pairs.stored;
+            newly.retain(|row| !std::mem::replace(&mut marks[*row as usize], true));
             if self.roles[1 - side] == Role::Semi && !newly.is_empty() {
-                out.push(Batch::insert(self.stored_alone(1 - side, &views, &newly)?))?;
+                out.push(Batch::insert(self.stored_alone(1 - side, table, &newly)?))?;
             }
         }
-        pairs.clear();
+
         Ok(())
     }
 
@@ -289,10 +285,9 @@ impl JoinShape {
             return Ok(());
         }
         let unmatched = marks.iter().enumerate().filter(|(_, found)| !**found);
-        let stored: Vec<Stored> =
-            unmatched.map(|(row, _)| Stored { table: 0, row: row as u32 }).collect();
-        if !stored.is_empty() {
-            out.push(Batch::insert(self.stored_alone(side, &[table], &stored)?))?;
+        let stored: Vec<Stored> = unmatched.map(|(row, _)| row as u32).collect();
+        for stored in stored.chunks(TARGET_BATCH_ROWS) {
+            out.push(Batch::insert(self.stored_alone(side, table, stored)?))?;
         }
         Ok(())
     }
@@ -304,19 +299,6 @@ impl JoinShape {
 pub(in crate::operator) struct Marked<'a> {
     pub(in crate::operator) table: &'a Table,
     pub(in crate::operator) marks: &'a mut [bool],
-}
-
-/// Marks rows and returns those that were not marked before.
-fn mark(tables: &mut [Marked<'_>], stored: &[Stored]) -> Vec<Stored> {
-    let mut newly = Vec::new();
-    for stored in stored {
-        let mark = &mut tables[stored.table as usize].marks[stored.row as usize];
-        if !*mark {
-            *mark = true;
-            newly.push(*stored);
-        }
-    }
-    newly
 }
 
 fn roles(join_type: JoinType) -> Result<[Role; 2]> {
