@@ -141,25 +141,55 @@ impl Screen {
 
     /// Tells which rows the jobs have left out.
     fn losses(&self) -> String {
-        let sum = |of: fn(&Progress) -> u64| self.news.iter().map(of).sum::<u64>();
-        let mut text = String::new();
-        // Writing into a string does not fail.
-        let _ = match sum(|news| news.skipped_rows) {
-            0 => Ok(()),
-            1 => writeln!(text, "warning: 1 malformed row was skipped"),
-            skipped => writeln!(text, "warning: {skipped} malformed rows were skipped"),
+        let tell = |level: &str, of: fn(&Progress) -> u64, one: &str, many: &str| match self
+            .news
+            .iter()
+            .map(of)
+            .sum::<u64>()
+        {
+            0 => String::new(),
+            1 => format!("{level}: 1 {one}\n"),
+            count => format!("{level}: {count} {many}\n"),
         };
-        let _ = match sum(|news| news.late_rows) {
-            0 => Ok(()),
-            1 => writeln!(text, "note: 1 row came too late and was dropped"),
-            late => writeln!(text, "note: {late} rows came too late and were dropped"),
-        };
-        let _ = match sum(|news| news.untimed_rows) {
-            0 => Ok(()),
-            1 => writeln!(text, "note: 1 row without event time (NULL) was dropped"),
-            rows => writeln!(text, "note: {rows} rows without event time (NULL) were dropped"),
-        };
-        text
+        [
+            tell(
+                "warning",
+                |it| it.skipped_rows,
+                "malformed row was skipped",
+                "malformed rows were skipped",
+            ),
+            tell(
+                "warning",
+                |it| it.unmatched_retractions,
+                "retraction had no row to take back",
+                "retractions had no rows to take back",
+            ),
+            tell(
+                "warning",
+                |it| it.crowded_keys,
+                "key had several rows, of which the last one stands",
+                "keys had several rows, of which the last ones stand",
+            ),
+            tell(
+                "note",
+                |it| it.late_rows,
+                "row came too late and was dropped",
+                "rows came too late and were dropped",
+            ),
+            tell(
+                "note",
+                |it| it.untimed_rows,
+                "row without event time (NULL) was dropped",
+                "rows without event time (NULL) were dropped",
+            ),
+            tell(
+                "note",
+                |it| it.expired_retractions,
+                "retraction of an expired row was dropped",
+                "retractions of expired rows were dropped",
+            ),
+        ]
+        .concat()
     }
 }
 

@@ -117,6 +117,7 @@ fn chain() -> Vec<OperatorNode> {
         input: ChangelogMode::Retract,
         emit: Emit::Final,
         ttl: None,
+        weights: None,
     };
     let new_keys = GroupAggregateSpec {
         keys: vec![0],
@@ -124,6 +125,7 @@ fn chain() -> Vec<OperatorNode> {
         input: ChangelogMode::AppendOnly,
         emit: Emit::First,
         ttl: None,
+        weights: None,
     };
     let assign = WindowSpec::ProcessingTime { window: tumble };
     vec![
@@ -152,6 +154,7 @@ fn ordered() -> [OperatorNode; 3] {
         numbered: false,
         input: ChangelogMode::Retract,
         emit: Emit::Final,
+        expects_one: false,
     };
     let average = OverCall {
         function: WindowFunctionDefinition::AggregateUDF(max_udaf()),

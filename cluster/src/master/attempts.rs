@@ -40,6 +40,12 @@ struct CountsRecord {
     late_rows: u64,
     untimed_rows: u64,
     skipped_rows: u64,
+    #[serde(default)]
+    unmatched_retractions: u64,
+    #[serde(default)]
+    expired_retractions: u64,
+    #[serde(default)]
+    crowded_keys: u64,
 }
 
 /// A graph with its settings, which only the version of the program reads that wrote it.

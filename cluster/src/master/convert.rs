@@ -110,6 +110,9 @@ pub(super) fn counts(progress: &Progress) -> Counts {
         late_rows: progress.late_rows,
         untimed_rows: progress.untimed_rows,
         skipped_rows: progress.skipped_rows,
+        unmatched_retractions: progress.unmatched_retractions,
+        expired_retractions: progress.expired_retractions,
+        crowded_keys: progress.crowded_keys,
     }
 }
 

@@ -402,7 +402,8 @@ impl Operator for ChangelogJoin {
     }
 
     fn counts(&self) -> Counts {
-        Counts::default()
+        let expired_retractions = self.sides.iter().map(Kept::expired_retractions).sum();
+        Counts { expired_retractions, ..Counts::default() }
     }
 }
 

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Int8Array, Int64Array, RecordBatch, RecordBatchOptions,
+    ArrayRef, AsArray, BooleanArray, Int8Array, Int64Array, RecordBatch, RecordBatchOptions,
 };
 use arrow::datatypes::{Int64Type, SchemaRef};
+use datafusion::physical_expr::PhysicalExprRef;
 
 use super::aggregate::{Aggregate, conform};
 use super::group_changes::{Before, Changes};
-use super::group_columns::{Column, column};
+use super::group_columns::{Column, column, integers, update_filtered};
 use super::group_status::Groups;
 use super::partial_groups::part;
 use super::{Operator, OperatorContext, Output};
@@ -44,6 +45,8 @@ const PIECES_MAX: usize = 32;
 pub(super) struct GroupAggregate {
     keys: Vec<usize>,
     input: ChangelogMode,
+    weights: Option<PhysicalExprRef>,
+    counts: Counts,
     schema: SchemaRef,
     table: KeyedTable,
     aggregates: Vec<Arc<Aggregate>>,
@@ -97,6 +100,8 @@ impl GroupAggregate {
         let mut operator = Self {
             keys: spec.keys.clone(),
             input: spec.input,
+            weights: spec.weights.clone(),
+            counts: Counts::default(),
             schema: Arc::clone(&node.output),
             table: KeyedTable::new("groups", VERSION, GroupTable::new(&keys)?, ttl),
             before: Before::new(columns.len()),
@@ -140,19 +145,49 @@ impl GroupAggregate {
     /// Emits from now on: no rows come any more.
     fn input_is_over(&mut self) {
         self.emits = true;
-        self.is_over = true;
+        if !std::mem::replace(&mut self.is_over, true) && self.input == ChangelogMode::Retract {
+            (0..self.table.id_bound()).for_each(|id| self.give_up_waiting(id));
+        }
         if self.owns_keyless && !self.groups.emitted[0] {
             self.groups.touch(&[0]);
         }
     }
 
-    fn weights<'a>(&self, batch: &'a Batch) -> Result<Option<&'a [i8]>> {
-        let weights = batch.weights().map(|weights| weights.values().as_ref());
-        let retracts = weights.is_some_and(|weights: &[i8]| weights.contains(&-1));
-        if retracts && self.input == ChangelogMode::AppendOnly {
+    /// Returns how often each row counts, unless all do once.
+    fn weights(&self, batch: &Batch) -> Result<Option<Vec<i8>>> {
+        if let Some(expr) = &self.weights {
+            let weights =
+                expr.evaluate(batch.rows()).and_then(|it| it.into_array(batch.num_rows()));
+            let weights =
+                weights.map_err(|error| Error::expression(expr, &batch.schema(), error))?;
+            return Ok(Some(integers(&weights)?.values().iter().map(|it| *it as i8).collect()));
+        }
+        let weights = batch.weights().map(Int8Array::values).filter(|all| all.contains(&-1));
+        if weights.is_some() && self.input == ChangelogMode::AppendOnly {
             return Err(Error::Internal("GroupAggregate is told of insertions only".to_owned()));
         }
-        Ok(weights.filter(|_| retracts))
+        Ok(weights.map(|weights| weights.to_vec()))
+    }
+
+    /// Adds the rows just found to the numbers of their groups. What takes back a row that has expired weighs nothing.
+    fn count_rows(&mut self, weights: Option<&mut [i8]>) {
+        let Some(weights) = weights else {
+            return self.ids.iter().for_each(|id| self.groups.rows[*id as usize] += 1);
+        };
+        let may_have_expired = self.table.expires() && self.weights.is_none();
+        for (id, weight) in self.ids.iter().zip(weights) {
+            let rows = &mut self.groups.rows[*id as usize];
+            if may_have_expired && *rows == 0 && *weight < 0 {
+                self.counts.expired_retractions += 1;
+                *weight = 0;
+            }
+            *rows += i64::from(*weight);
+        }
+    }
+
+    /// Counts the retractions of a group that still wait for their rows.
+    fn give_up_waiting(&mut self, id: usize) {
+        self.counts.unmatched_retractions += self.groups.rows[id].min(0).unsigned_abs();
     }
 
     fn has_row(&self, id: u32) -> bool {
@@ -289,7 +324,7 @@ impl Operator for GroupAggregate {
             // Groups that were emitted for the last time are forgotten.
             return Err(Error::Internal("rows come behind the greatest watermark".to_owned()));
         }
-        let weights = self.weights(&batch)?;
+        let mut weights = self.weights(&batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
         let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
         self.find(batch.num_rows(), &keys, hashes)?;
@@ -303,13 +338,14 @@ impl Operator for GroupAggregate {
             let columns = self.read(&emitted)?;
             self.before.push(&emitted, columns);
         }
-        for (row, id) in self.ids.iter().enumerate() {
-            self.groups.rows[*id as usize] += weights.map_or(1, |weights| i64::from(weights[row]));
-        }
+        self.count_rows(weights.as_deref_mut());
         for (column, aggregate) in self.columns.iter_mut().zip(&self.aggregates) {
-            let arguments = aggregate.arguments(batch.rows())?;
-            let filtered = arguments.filter.map(|filter| filtered_weights(&filter, weights));
-            column.update(&self.ids, &arguments.values, filtered.as_deref().or(weights))?;
+            update_filtered(
+                column.as_mut(),
+                &self.ids,
+                aggregate.arguments(batch.rows())?,
+                weights.as_deref(),
+            )?;
         }
         if self.groups.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
     }
@@ -330,6 +366,7 @@ impl Operator for GroupAggregate {
             self.flush(out)?;
             let expired = self.table.expired(now);
             for id in &expired {
+                self.give_up_waiting(*id as usize);
                 self.groups.rows[*id as usize] = 0;
                 self.groups.settle(*id, false);
             }
@@ -420,15 +457,8 @@ impl Operator for GroupAggregate {
     }
 
     fn counts(&self) -> Counts {
-        Counts::default()
+        self.counts
     }
-}
-
-/// Returns the weights of a batch, 0 for the rows that FILTER leaves out.
-fn filtered_weights(filter: &BooleanArray, weights: Option<&[i8]>) -> Vec<i8> {
-    let passes = |row: usize| filter.is_valid(row) && filter.value(row);
-    let weight = |row: usize| weights.map_or(1, |weights| weights[row]);
-    (0..filter.len()).map(|row| if passes(row) { weight(row) } else { 0 }).collect()
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pub(super) struct Materialize {
     values_bytes: usize,
     converter: RowConverter,
     arrivals: i64,
+    counts: Counts,
     key_group_count: u16,
 }
 
@@ -69,6 +70,7 @@ impl Materialize {
             values_bytes: 0,
             converter: RowConverter::new(added.collect()).map_err(failed)?,
             arrivals: 0,
+            counts: Counts::default(),
             key_group_count: context.key_group_count,
         })
     }
@@ -122,6 +124,11 @@ impl Materialize {
         let mut is_emitted = vec![true; ids.len()];
         for (row, id) in ids.iter().enumerate() {
             let weight = batch.weights().map_or(1, |weights| weights.value(row));
+            if weight < 0 && self.table.expires() && self.copies[*id as usize].values.is_empty() {
+                self.counts.expired_retractions += 1;
+                is_emitted[row] = false;
+                continue;
+            }
             match (weight, self.add(*id, weight, fresh.row(row).data())) {
                 (1, None) => values.push(fresh.row(row)),
                 (-1, Some(kept)) => values.push(parser.parse(&kept)),
@@ -258,7 +265,7 @@ impl Operator for Materialize {
     }
 
     fn counts(&self) -> Counts {
-        Counts::default()
+        self.counts
     }
 }
 

@@ -17,7 +17,7 @@ use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::{Pages, Place};
 use crate::state::ranked::{RankedRows, RowBytes};
-use crate::state::{StateReader, StateWriter, with_column};
+use crate::state::{Counts, StateReader, StateWriter, with_column};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
@@ -47,6 +47,7 @@ pub(super) struct OrderedGroups {
     key_group_count: u16,
     hashes: Vec<u64>,
     buffer: Vec<u8>,
+    pub(super) counts: Counts,
 }
 
 impl OrderedGroups {
@@ -75,6 +76,7 @@ impl OrderedGroups {
             key_group_count: context.key_group_count,
             hashes: Vec::new(),
             buffer: Vec::new(),
+            counts: Counts::default(),
         })
     }
 
@@ -156,8 +158,13 @@ impl OrderedGroups {
     pub(super) fn add(&mut self, id: u32, row: usize, copies: i32) {
         self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
+        let row = self.format.row(row, &mut self.buffer);
+        if copies < 0 && self.table.expires() && !group.contains(&self.bytes, row) {
+            self.counts.expired_retractions += 1;
+            return;
+        }
         self.groups_bytes -= group.memory_bytes();
-        group.add(&mut self.bytes, self.format.row(row, &mut self.buffer), copies);
+        group.add(&mut self.bytes, row, copies);
         self.groups_bytes += group.memory_bytes();
     }
 

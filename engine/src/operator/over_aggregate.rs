@@ -319,7 +319,7 @@ impl Operator for OverAggregate {
     }
 
     fn counts(&self) -> Counts {
-        Counts::default()
+        self.groups.counts
     }
 }
 

@@ -45,6 +45,8 @@ pub(super) struct TopN {
     emits: bool,
     is_over: bool,
     windows: Option<Windows>,
+    /// By how many the keys with several rows have become more, where each should have one.
+    crowded: i64,
 }
 
 impl TopN {
@@ -69,6 +71,7 @@ impl TopN {
             is_dirty: Pages::default(),
             before: Vec::new(),
             flushed: 0,
+            crowded: 0,
             emits,
             is_over: false,
             windows: Windows::new(spec, context)?,
@@ -164,7 +167,11 @@ impl Operator for TopN {
             if self.drops_rest && self.groups.group(id).len() >= wanted {
                 self.groups.pop(id);
             }
+            let was_crowded = self.groups.group(id).len() > 1;
             self.groups.add(id, row, weight.into());
+            if self.spec.expects_one {
+                self.crowded += i64::from(self.groups.group(id).len() > 1) - i64::from(was_crowded);
+            }
         }
         if self.emits && self.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
     }
@@ -234,6 +241,9 @@ impl Operator for TopN {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        // Between barriers the new row of a key may have overtaken the retraction of the old one.
+        let most = &mut self.groups.counts.crowded_keys;
+        *most = (*most).max(self.crowded.try_into().unwrap_or(0));
         self.windows.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
         if self.is_over { self.groups.write_nothing(writer) } else { self.groups.write(writer) }
     }
@@ -258,7 +268,7 @@ impl Operator for TopN {
     }
 
     fn counts(&self) -> Counts {
-        self.windows.as_ref().map_or_else(Counts::default, |it| it.lateness.counts)
+        self.windows.as_ref().map_or(self.groups.counts, |it| it.lateness.counts)
     }
 }
 

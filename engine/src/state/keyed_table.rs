@@ -96,6 +96,12 @@ impl KeyedTable {
         self.changed.mark(id);
     }
 
+    /// Tells whether keys have a time to live. No operator takes a row back before it has emitted it, so where they do, a
+    /// row that is taken back and is not there has expired.
+    pub(crate) fn expires(&self) -> bool {
+        self.ttl.is_some()
+    }
+
     /// Returns when to ask for keys that have [expired](Self::expired).
     pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
         self.ttl.as_ref()?.next_sweep()

@@ -213,6 +213,12 @@ pub struct Counts {
     pub untimed_rows: u64,
     /// Malformed and skipped.
     pub skipped_rows: u64,
+    /// Retractions whose row had not come by the end, or within the time to live.
+    pub unmatched_retractions: u64,
+    /// Retractions that were dropped since their row had outlived its time.
+    pub expired_retractions: u64,
+    /// Keys of a table of upserts for which the query had several rows at once.
+    pub crowded_keys: u64,
 }
 
 impl AddAssign for Counts {
@@ -222,6 +228,9 @@ impl AddAssign for Counts {
         self.late_rows += other.late_rows;
         self.untimed_rows += other.untimed_rows;
         self.skipped_rows += other.skipped_rows;
+        self.unmatched_retractions += other.unmatched_retractions;
+        self.expired_retractions += other.expired_retractions;
+        self.crowded_keys += other.crowded_keys;
     }
 }
 

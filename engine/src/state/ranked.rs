@@ -122,6 +122,15 @@ impl RankedRows {
         })
     }
 
+    /// Tells whether anything is known of a row.
+    pub(crate) fn contains(&self, bytes: &RowBytes, row: &[u8]) -> bool {
+        match self {
+            Self::None => false,
+            Self::One(one) => bytes.get(one.place) == row,
+            Self::Many(many) => many.search(bytes, row).1.is_ok(),
+        }
+    }
+
     /// Adds so many copies of a row, or takes them away.
     pub(crate) fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) {
         match self {
@@ -202,13 +211,19 @@ impl RankedRows {
 }
 
 impl ManyRows {
-    fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) {
-        self.copies += i64::from(copies);
+    /// Returns the run of a row, and where it is there or would be.
+    fn search(&self, bytes: &RowBytes, row: &[u8]) -> (usize, Result<usize, usize>) {
         let is_before =
             |run: &Vec<RankedRow>| run.last().is_some_and(|last| bytes.get(last.place) < row);
-        let at = self.runs.partition_point(is_before).min(self.runs.len() - 1);
+        let at = self.runs[..self.runs.len() - 1].partition_point(is_before);
+        (at, self.runs[at].binary_search_by(|other| bytes.get(other.place).cmp(row)))
+    }
+
+    fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) {
+        self.copies += i64::from(copies);
+        let (at, place) = self.search(bytes, row);
         let run = &mut self.runs[at];
-        match run.binary_search_by(|other| bytes.get(other.place).cmp(row)) {
+        match place {
             Ok(index) => {
                 run[index].copies += copies;
                 if run[index].copies == 0 {

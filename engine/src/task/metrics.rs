@@ -17,6 +17,10 @@ pub struct TaskMetrics {
     pub untimed_rows: AtomicU64,
     /// Malformed rows that were skipped.
     pub skipped_rows: AtomicU64,
+    /// As in [`Counts`].
+    unmatched_retractions: AtomicU64,
+    expired_retractions: AtomicU64,
+    crowded_keys: AtomicU64,
     /// What its time goes into.
     pub times: Stopwatch,
     /// Of its source or its input channels; their watermark is the task's.
@@ -42,6 +46,27 @@ impl TaskMetrics {
     pub(super) fn note(&self, counts: Counts) {
         self.late_rows.store(counts.late_rows, Relaxed);
         self.untimed_rows.store(counts.untimed_rows, Relaxed);
+        for (known, count, what) in [
+            (
+                &self.unmatched_retractions,
+                counts.unmatched_retractions,
+                "a row was taken back that never came",
+            ),
+            (
+                &self.expired_retractions,
+                counts.expired_retractions,
+                "a row was taken back that had expired",
+            ),
+            (
+                &self.crowded_keys,
+                counts.crowded_keys,
+                "a key of a table has several rows: the last one stands",
+            ),
+        ] {
+            if count > 0 && known.swap(count, Relaxed) == 0 {
+                tracing::warn!("{what}");
+            }
+        }
     }
 
     /// Returns what was counted so far.
@@ -53,6 +78,9 @@ impl TaskMetrics {
             late_rows: self.late_rows.load(Relaxed),
             untimed_rows: self.untimed_rows.load(Relaxed),
             skipped_rows: self.skipped_rows.load(Relaxed),
+            unmatched_retractions: self.unmatched_retractions.load(Relaxed),
+            expired_retractions: self.expired_retractions.load(Relaxed),
+            crowded_keys: self.crowded_keys.load(Relaxed),
         }
     }
 }

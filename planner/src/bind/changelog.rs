@@ -3,7 +3,7 @@
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, ExprFunctionExt, LogicalPlanBuilder, ident, lit};
+use datafusion::logical_expr::{Aggregate, Expr, ExprFunctionExt, LogicalPlanBuilder, ident, lit};
 use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
@@ -27,6 +27,11 @@ pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<Lo
         .project(row.iter().cloned().chain([copies.alias(COPIES)]))?
         .unnest_column(Column::new_unqualified(COPIES))?
         .project(row)
+}
+
+/// Tells whether an aggregation is that of [`rows`].
+pub(crate) fn counts_copies(aggregate: &Aggregate) -> bool {
+    aggregate.schema.has_column_with_unqualified_name(COPIES)
 }
 
 /// Returns the rows that stand after all upserts: the last line of each key, unless it is a deletion. Lines say where

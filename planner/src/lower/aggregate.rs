@@ -5,11 +5,12 @@ use std::sync::Arc;
 use arrow::datatypes::{FieldRef, IntervalMonthDayNano, SchemaRef};
 use datafusion::common::{DFSchemaRef, ScalarValue, internal_err};
 use datafusion::error::Result;
+use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment};
 use datafusion::logical_expr::{Aggregate, Expr, Operator};
 use datafusion::physical_expr::expressions::{Column, binary, lit};
-use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
-use rainstorm_engine::function::aggregate_name;
+use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
+use rainstorm_engine::function::{CHANGE_WEIGHT, aggregate_name};
 use rainstorm_engine::graph::{
     AggregateCall, ChangelogMode, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec, WindowSpec,
 };
@@ -200,7 +201,8 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let Prepared { input, keys, calls, .. } = prepared;
+        let Prepared { input, keys, mut calls, .. } = prepared;
+        let weights = take_weights(&mut calls);
         let columns = keys.len() + calls.len();
         let emit = emission(keys.len(), calls.len(), &below.properties, self.results);
         let ttl = StateTtl::of(below.plan);
@@ -218,9 +220,14 @@ impl Lowering<'_> {
         let spec = OperatorSpec::GroupAggregate(GroupAggregateSpec {
             keys: keys.clone(),
             aggregates: calls.clone(),
-            input: below.properties.changes,
+            input: if weights.is_some() {
+                ChangelogMode::Retract
+            } else {
+                below.properties.changes
+            },
             emit,
             ttl,
+            weights,
         });
         let node = self.keyed(&input, spec, keys, &calls, &[], node.properties.changes)?;
         Ok(Relation::of_node(node, columns))
@@ -255,6 +262,16 @@ impl Lowering<'_> {
             partitioned,
         }))
     }
+}
+
+/// Makes a count of the sum of a changelog's weights, and returns these: a row that has come and gone is forgotten then.
+fn take_weights(calls: &mut [AggregateCall]) -> Option<Arc<dyn PhysicalExpr>> {
+    let [call] = calls else { return None };
+    let weights = call.args.pop_if(|arg| {
+        arg.downcast_ref::<ScalarFunctionExpr>().is_some_and(|it| it.name() == CHANGE_WEIGHT)
+    })?;
+    call.function = count_udaf();
+    Some(weights)
 }
 
 fn call_of(expr: &Expr) -> Result<&AggregateFunction> {

@@ -34,6 +34,7 @@ impl Lowering<'_> {
             input: below.properties.changes,
             emit: if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
             window: top.window(&below.properties).map(|(key, after_ms, _)| (keys[key], after_ms)),
+            expects_one: false,
         };
         self.warn_of_rows(&spec, node, &input)?;
         self.append_by_keys(

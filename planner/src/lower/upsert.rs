@@ -36,6 +36,7 @@ impl Lowering<'_> {
             input: Retract,
             emit: Emit::Changes,
             window: None,
+            expects_one: true,
         };
         let latest = self.append_by_keys(input, keys, OperatorSpec::TopN(spec), &[], Retract)?;
         self.laid_out(&latest, schema)

@@ -7,6 +7,7 @@ use rainstorm_engine::connector::comes_once;
 use sqlparser::tokenizer::Span;
 
 use crate::analysis::describe;
+use crate::bind::counts_copies;
 use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::lower::Share;
@@ -47,6 +48,7 @@ impl Inputs {
                     Some(table) => {
                         inputs.are_files &= table.connector == "filesystem"
                             && !comes_once(&table.connector, &table.options);
+
                         if !describe(table)?.bounded {
                             inputs.are_files = false;
                             inputs.endless.get_or_insert_with(|| table.name.clone());
@@ -54,6 +56,8 @@ impl Inputs {
                     }
                     None => inputs.are_files = false,
                 },
+                // Only streams tell of retractions that take nothing back.
+                LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,
                 LogicalPlan::Extension(_) => inputs.are_files = false,
                 LogicalPlan::Window(window) if goes_by_arrival(window)? => inputs.are_files = false,
                 _ => {}

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
+use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
 use crate::graph::call::{calls_signature, explain_groups};
@@ -25,9 +26,11 @@ pub struct GroupAggregateSpec {
     pub emit: Emit,
     /// A time to live in place of the job's; zero is for ever.
     pub ttl: Option<Duration>,
+    /// Where rows are the lines of a changelog, in any order: 1 of those that come, -1 of those that go.
+    pub weights: Option<PhysicalExprRef>,
 }
 
-fields!(GroupAggregateSpec { keys, aggregates, input, emit, ttl });
+fields!(GroupAggregateSpec { keys, aggregates, input, emit, ttl, weights });
 
 impl Spec for GroupAggregateSpec {
     fn facts(&self) -> Facts {

@@ -32,9 +32,22 @@ pub struct TopNSpec {
     /// A key that is a time of a window, and by how many ms the watermark has to be beyond it until the window is over.
     /// Its final rows are emitted then, and forgotten.
     pub window: Option<(usize, i64)>,
+    /// Whether keys with several rows are counted: they are those of a table.
+    pub expects_one: bool,
 }
 
-fields!(TopNSpec { keys, order_by, ranking, offset, last, numbered, input, emit, window });
+fields!(TopNSpec {
+    keys,
+    order_by,
+    ranking,
+    offset,
+    last,
+    numbered,
+    input,
+    emit,
+    window,
+    expects_one
+});
 
 /// How rows are numbered within their key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]

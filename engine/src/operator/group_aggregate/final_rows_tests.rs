@@ -10,6 +10,7 @@ fn final_rows(keys: Vec<usize>, output: &str) -> Harness {
         input: ChangelogMode::Retract,
         emit: Emit::Final,
         ttl: None,
+        weights: None,
     };
     Harness::new(OperatorSpec::GroupAggregate(spec), &[INPUT], output)
 }

@@ -14,6 +14,7 @@ fn spec() -> GroupAggregateSpec {
         input: ChangelogMode::AppendOnly,
         emit: Emit::First,
         ttl: None,
+        weights: None,
     }
 }
 

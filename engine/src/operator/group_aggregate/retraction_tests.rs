@@ -22,6 +22,7 @@ fn check(function: Arc<AggregateUDF>, kind: &str, passing: &str, stay: &[&str], 
         input: ChangelogMode::Retract,
         emit: Emit::Changes,
         ttl: None,
+        weights: None,
     };
     let mut test = Harness::new(OperatorSpec::GroupAggregate(spec), &[&column], &column);
     for value in [&passing].into_iter().chain(stay) {

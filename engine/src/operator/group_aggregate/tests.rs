@@ -22,15 +22,27 @@ const APPEND: ChangelogMode = ChangelogMode::AppendOnly;
 const RETRACT: ChangelogMode = ChangelogMode::Retract;
 
 fn over(input: ChangelogMode, aggregates: Vec<AggregateCall>, output: &str) -> Harness {
-    let spec =
-        GroupAggregateSpec { keys: vec![0], aggregates, input, emit: Emit::Changes, ttl: None };
+    let spec = GroupAggregateSpec {
+        keys: vec![0],
+        aggregates,
+        input,
+        emit: Emit::Changes,
+        ttl: None,
+        weights: None,
+    };
     Harness::new(OperatorSpec::GroupAggregate(spec), &[INPUT], output)
 }
 
 fn keyless(input: ChangelogMode) -> Harness {
     let aggregates = count_and_sum();
-    let spec =
-        GroupAggregateSpec { keys: vec![], aggregates, input, emit: Emit::Changes, ttl: None };
+    let spec = GroupAggregateSpec {
+        keys: vec![],
+        aggregates,
+        input,
+        emit: Emit::Changes,
+        ttl: None,
+        weights: None,
+    };
     Harness::new(OperatorSpec::GroupAggregate(spec), &[INPUT], "n:int s:int")
 }
 
@@ -106,6 +118,7 @@ fn a_large_state_is_written_in_pieces_that_make_up_the_whole() {
         input: RETRACT,
         emit: Emit::Changes,
         ttl: None,
+        weights: None,
     };
     let mut test =
         Harness::new(OperatorSpec::GroupAggregate(spec()), &["k:int v:int"], "k:int n:int");
@@ -200,6 +213,7 @@ fn least_and_greatest_come_back_when_rows_are_taken_back() {
         input: RETRACT,
         emit: Emit::Changes,
         ttl: None,
+        weights: None,
     };
     let spec = OperatorSpec::GroupAggregate(spec);
     let mut test = Harness::new(spec, &[INPUT], "lo:int hi:text");
@@ -327,6 +341,7 @@ fn decimals_are_added_up_and_averaged() {
             input: RETRACT,
             emit: Emit::Changes,
             ttl: None,
+            weights: None,
         }),
         inputs: vec![schema(INPUT)],
         output: Arc::new(arrow::datatypes::Schema::new(fields)),
@@ -348,6 +363,7 @@ fn what_rounding_leaves_of_a_sum_does_not_outlive_its_values() {
         input: RETRACT,
         emit: Emit::Changes,
         ttl: None,
+        weights: None,
     };
     let spec = OperatorSpec::GroupAggregate(spec);
     let mut test = Harness::new(spec, &["k:text f:float"], "k:text s:float");
@@ -371,6 +387,7 @@ fn a_sum_of_floats_goes_on_after_a_restore_as_if_nothing_had_happened() {
                 input: RETRACT,
                 emit: Emit::Changes,
                 ttl: None,
+                weights: None,
             };
             let spec = OperatorSpec::GroupAggregate(spec);
             let mut test = Harness::new(spec, &["k:text f:float"], "k:text s:float");
@@ -423,6 +440,7 @@ fn groups_unused_for_longer_than_the_ttl_are_forgotten() {
         input: RETRACT,
         emit: Emit::Changes,
         ttl: None,
+        weights: None,
     };
     let spec = OperatorSpec::GroupAggregate(spec);
     let mut test = Harness::with_state_ttl(spec, INPUT, "k:text n:int hi:int kinds:int", 1_000);

@@ -20,13 +20,14 @@ mod window_distinct;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, Int64Array, ListArray};
+use arrow::array::{Array as _, ArrayRef, AsArray, Int64Array, ListArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
+use arrow::compute::take_arrays;
 use arrow::datatypes::{
     DataType, Decimal128Type, Field, Fields, Float64Type, Int32Type, Int64Type, SchemaRef,
 };
 
-use super::aggregate::Aggregate;
+use super::aggregate::{Aggregate, Arguments};
 use crate::function::aggregate_name;
 use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use crate::state::pages::Pages;
@@ -49,7 +50,7 @@ pub(super) trait Column: Send {
     fn grow(&mut self, groups: usize);
 
     /// Adds rows: row n belongs to group `ids[n]` and counts `weights[n]` times: 1, -1, or 0
-    /// where FILTER leaves it out; without weights each counts once.
+    /// where it is left out; without weights each counts once.
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()>;
 
     /// Returns the results of groups.
@@ -72,6 +73,31 @@ pub(super) trait Column: Send {
 
     /// Returns an estimate of the bytes that it holds.
     fn memory_bytes(&self) -> usize;
+}
+
+/// Adds the rows to a column that FILTER takes. They are picked first: a branch for each row is hard to predict.
+///
+/// # Errors
+/// `Compute` where the aggregate fails.
+pub(super) fn update_filtered(
+    column: &mut dyn Column,
+    ids: &[u32],
+    Arguments { values, filter }: Arguments,
+    weights: Option<&[i8]>,
+) -> Result<()> {
+    fn at<T: Copy>(rows: &[u32], all: &[T]) -> Vec<T> {
+        rows.iter().map(|row| all[*row as usize]).collect()
+    }
+    let Some(filter) = filter else { return column.update(ids, &values, weights) };
+    let taken = filter
+        .nulls()
+        .map_or_else(|| filter.values().clone(), |valid| valid.inner() & filter.values());
+    let mut rows = Vec::with_capacity(taken.count_set_bits());
+    rows.extend(taken.set_indices_u32());
+    let (ids, weights) = (at(&rows, ids), weights.map(|weights| at(&rows, weights)));
+    let values = take_arrays(&values, &UInt32Array::from(rows), None)
+        .map_err(|error| Error::compute("pick the rows of a FILTER", error))?;
+    column.update(&ids, &values, weights.as_deref())
 }
 
 /// Makes the column of an aggregate.
@@ -203,7 +229,7 @@ fn pick(counts: &Pages<i64>, ids: &[u32]) -> Int64Array {
 }
 
 /// Returns a state's column of integers.
-fn integers(state: &ArrayRef) -> Result<&Int64Array> {
+pub(super) fn integers(state: &ArrayRef) -> Result<&Int64Array> {
     state.as_primitive_opt().ok_or_else(|| misfit("a count", state))
 }
 

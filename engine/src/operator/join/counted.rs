@@ -26,6 +26,7 @@ pub(in crate::operator) struct CountedRows {
     /// The rows that are there, by the hash of their keys.
     index: Chains,
     copies: Pages<Copies>,
+    pub(super) expired_retractions: u64,
     /// Of the batch at hand.
     hashes: Vec<u64>,
     ids: Vec<u32>,
@@ -48,6 +49,7 @@ impl CountedRows {
             table,
             index: Chains::default(),
             copies: Pages::default(),
+            expired_retractions: 0,
             hashes: Vec::new(),
             ids: Vec::new(),
         }
@@ -65,6 +67,10 @@ impl CountedRows {
         self.table.renew(&self.ids, now);
         for (row, id) in self.ids.iter().enumerate() {
             let count = &mut self.copies[*id as usize].count;
+            if *count == 0 && arrived.weight(row) < 0 && self.table.expires() {
+                self.expired_retractions += 1;
+                continue;
+            }
             *count = count.checked_add(arrived.weight(row).into()).ok_or_else(|| {
                 Error::Internal("a row of a join is there more than 2^31 times".to_owned())
             })?;

@@ -126,6 +126,14 @@ impl Kept {
         }
     }
 
+    /// Returns how many rows were taken back that had expired.
+    pub(in crate::operator) fn expired_retractions(&self) -> u64 {
+        match &self.rows {
+            KeptRows::Appended(_) => 0,
+            KeptRows::Counted(counted) => counted.expired_retractions,
+        }
+    }
+
     /// Prepares for so many probes.
     pub(in crate::operator) fn prepare(&mut self, probes: usize) {
         if let KeptRows::Appended(appended) = &mut self.rows {

@@ -20,6 +20,7 @@ fn spec(input: ChangelogMode) -> TopNSpec {
         numbered: false,
         input,
         emit: Emit::Changes,
+        expects_one: false,
     }
 }
 
@@ -189,6 +190,7 @@ fn the_first_rows_of_a_window_come_once_when_it_is_over_and_cost_nothing_after()
         input: ChangelogMode::AppendOnly,
         emit: Emit::Final,
         window: Some((0, -1)),
+        expects_one: false,
     };
     let mut test = Harness::new(OperatorSpec::TopN(spec), &["end:ts v:int"], "end:ts v:int");
     test.rows("+ 10 1\n+ 20 5\n+ 10 3");
