@@ -37,8 +37,17 @@ pub(super) fn counts_of_job(stage: &Stage, counts: Counts) -> Counts {
 
 /// Writes counts.
 pub(super) fn to_wire(counts: Counts) -> Progress {
-    let Counts { rows_in, rows_out, late_rows, untimed_rows, skipped_rows } = counts;
-    Progress { rows_in, rows_out, late_rows, untimed_rows, skipped_rows, ..Progress::default() }
+    Progress {
+        rows_in: counts.rows_in,
+        rows_out: counts.rows_out,
+        late_rows: counts.late_rows,
+        untimed_rows: counts.untimed_rows,
+        skipped_rows: counts.skipped_rows,
+        unmatched_retractions: counts.unmatched_retractions,
+        expired_retractions: counts.expired_retractions,
+        crowded_keys: counts.crowded_keys,
+        ..Progress::default()
+    }
 }
 
 /// Reads the measures of a task on the worker `node`.

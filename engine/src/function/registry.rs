@@ -12,6 +12,7 @@ use datafusion::logical_expr::{AggregateUDF, HigherOrderUDF, ScalarUDF, WindowUD
 
 use super::arithmetic::{Links, LongQuotients};
 use super::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
+use super::session::{SESSION_PARTS, session_parts};
 use super::{
     AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, EQUAL_FLOATS, INTERVAL_IN_DAYS,
     INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN, RENAME_FIELDS, TIMESTAMP_TEXT,
@@ -54,8 +55,8 @@ pub fn registry(clock: &ClockRef) -> Registry {
     for udf in aggregates.into_iter().map(sql_typed::of_aggregate).chain(percentile::functions()) {
         insert(&mut registry.aggregate, udf.name(), udf.aliases(), &udf);
     }
-    for udf in SessionStateDefaults::default_window_functions() {
-        let udf = sql_typed::of_window(udf);
+    let windows = SessionStateDefaults::default_window_functions();
+    for udf in windows.into_iter().map(sql_typed::of_window).chain(session_parts()) {
         insert(&mut registry.window, udf.name(), udf.aliases(), &udf);
     }
     for udf in super::aggregates() {
@@ -147,7 +148,8 @@ impl Registry {
             .chain(self.aggregate.keys())
             .chain(self.window.keys())
             .map(String::as_str)
-            .filter(|name| !INTERNAL.contains(name) && Arithmetic::of(name).is_none())
+            .filter(|name| !INTERNAL.contains(name) && !SESSION_PARTS.contains(name))
+            .filter(|name| Arithmetic::of(name).is_none())
             .collect();
         names.sort_unstable();
         names.dedup();

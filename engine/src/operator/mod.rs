@@ -53,6 +53,7 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 pub use build::build;
 pub use split::split_window_aggregates;
+pub(crate) use window::milliseconds;
 
 /// Something that is done to a stream of batches.
 ///

@@ -118,7 +118,7 @@ fn floor(time: TimestampMs, step_ms: i64, offset_ms: i64) -> TimestampMs {
 ///
 /// # Errors
 /// `Internal` where the column is not a timestamp.
-pub(super) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
+pub(crate) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     let DataType::Timestamp(unit, _) = column.data_type() else {
         return Err(Error::Internal(format!("an event time is a {}", column.data_type())));
     };

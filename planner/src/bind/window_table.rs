@@ -343,9 +343,7 @@ impl Call {
         match time.and_then(cut_by) {
             Some(domain) => Ok((Some(column), domain)),
             // Windows of updated rows wait for no watermark.
-            None if is_timestamp && self.function != "SESSION" && is_updated(input)? => {
-                Ok((Some(column), Domain::Event))
-            }
+            None if is_timestamp && is_updated(input)? => Ok((Some(column), Domain::Event)),
             None => Err(fail(
                 SqlError::at(
                     SqlErrorCode::InvalidStatement,

@@ -141,6 +141,8 @@ fn takes(sink: &SinkSpec, rows: &Together) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use rainstorm_engine::time::{ClockRef, SimulatedClock};
 
     use super::*;

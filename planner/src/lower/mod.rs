@@ -184,22 +184,23 @@ impl<'a> Lowering<'a> {
             (LogicalPlan::Union(union), inputs) => self.union(union, inputs),
             (LogicalPlan::Values(values), _) => self.values(values),
             (LogicalPlan::EmptyRelation(empty), _) => self.empty(empty),
-            (LogicalPlan::Extension(_), [input]) => match node_of::<TopN>(node.plan) {
-                Some(top) => self.top_n(top, node, input),
-                None => self.extension(node.plan, input),
-            },
+            (LogicalPlan::Extension(_), [input]) => self.extension(node, input),
             (LogicalPlan::Sort(sort), [input]) => self.sort(sort, input, u64::MAX),
             (LogicalPlan::Limit(limit), [input]) => self.first(limit, input),
             (other, _) => self.refuse(other),
         }
     }
 
-    fn extension(&mut self, plan: &LogicalPlan, input: &Derived<'_>) -> Result<Relation> {
+    fn extension(&mut self, node: &Derived<'_>, input: &Derived<'_>) -> Result<Relation> {
+        let plan = node.plan;
+        if let Some(top) = node_of::<TopN>(plan) {
+            return self.top_n(top, node, input);
+        }
         if let Some(table) = node_of::<WindowTable>(plan) {
             return self.window_table(table, input);
         }
         if let Some(session) = node_of::<SessionTable>(plan) {
-            return self.session(session, input);
+            return self.session(session, node, input);
         }
         // A lookup join knows its table. A watermark above more than a table is there already.
         let is_passed = node_of::<TemporalTable>(plan).is_some()

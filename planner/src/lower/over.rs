@@ -100,7 +100,7 @@ impl Lowering<'_> {
         )
     }
 
-    fn warn_of_over(&mut self, keys: &[usize], fields: &[FieldRef]) {
+    pub(super) fn warn_of_over(&mut self, keys: &[usize], fields: &[FieldRef]) {
         if keys.is_empty() {
             let warning = "OverAggregate keeps every row for ever: any may change the others";
             self.warn(warning.to_owned());

@@ -1,53 +1,67 @@
 //! SESSION over a table.
 
-use arrow::datatypes::FieldRef;
-use datafusion::common::internal_datafusion_err;
+use std::sync::Arc;
+
 use datafusion::error::Result;
-use datafusion::logical_expr::Expr;
-use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SessionAssignSpec};
+use datafusion::logical_expr::WindowFrame;
+use datafusion::physical_expr::PhysicalExprRef;
+use datafusion::physical_expr::expressions::{Column, is_not_null, lit};
+use rainstorm_engine::function::session_parts;
+use rainstorm_engine::graph::{
+    ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, SessionAssignSpec,
+};
 
 use super::Lowering;
-use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
-use super::relation::{Place, Relation, window_fields};
-use crate::stream::{Derived, SessionTable, WindowPart};
+use super::ordered::Ordered;
+use super::relation::{Relation, window_fields};
+use crate::stream::{Derived, SessionTable};
 
 impl Lowering<'_> {
     pub(super) fn session(
         &mut self,
         session: &SessionTable,
+        node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        if below.properties.changes == ChangelogMode::Retract {
-            return self.unsupported("SESSION over an updating input", "");
+        let by_time = [session.time.clone().sort(true, true)];
+        let Ordered { mut input, keys, order_by } = self.ordered(below, &session.keys, &by_time)?;
+        let (time, gap_ms, changes) = (order_by[0].column, session.gap_ms, node.properties.changes);
+        if !below.properties.keeps_windows_open() {
+            let spec =
+                OperatorSpec::SessionAssign(SessionAssignSpec { keys: keys.clone(), time, gap_ms });
+            return self.append_by_keys(input, &keys, spec, &window_fields(), changes);
         }
-        let input = self.lower(below)?.assign_windows(&mut self.flow)?;
-        let (input, _) = input.compact(&mut self.flow, &[])?;
-        let schema = session.input.schema();
-        let place = |expr: &Expr| {
-            let column = expr.try_as_col();
-            let index = column.map(|column| schema.index_of_column(column)).transpose()?;
-            let place = index.and_then(|index| input.node_column(index));
-            place.ok_or_else(|| internal_datafusion_err!("{expr} is no column of the input"))
-        };
-        let keys = session.keys.iter().map(place).collect::<Result<Vec<usize>>>()?;
-        let time = place(&session.time)?;
-        let spec = SessionAssignSpec { keys: keys.clone(), time, gap_ms: session.gap_ms };
-        let fields = input.schema(&self.flow)?.fields();
-        let first = fields.len();
-        let fields: Vec<FieldRef> = fields.iter().cloned().chain(window_fields()).collect();
-        let mut columns = input.columns.clone();
-        columns.extend(WindowPart::ALL.map(|part| Place::Node(first + part as usize)));
-        let keyed = !keys.is_empty();
-        let distribution =
-            if keyed { Distribution::Keys(keys.clone()) } else { Distribution::Single };
-        let node = self.flow.add(FlowNode {
-            kind: FlowKind::Operator(OperatorSpec::SessionAssign(spec)),
-            ports: vec![Port { from: input.nodes, distribution }],
-            schema: schema_of(fields),
-            changelog: ChangelogMode::AppendOnly,
-            parallelism: if keyed { self.parallelism } else { 1 },
-            partitioned: keyed.then_some(keys),
+        // No session is ever over: a row that comes may join two, and one that goes may split its own.
+        let schema = Arc::clone(input.schema(&self.flow)?);
+        if !node.properties.bounded {
+            self.warn_of_over(&keys, schema.fields());
+        }
+        let time: PhysicalExprRef = Arc::new(Column::new(schema.field(time).name(), time));
+        let has_time = OperatorSpec::Filter(is_not_null(Arc::clone(&time))?);
+        for node in &mut input.nodes {
+            *node = self.flow.chain(*node, has_time.clone(), Arc::clone(&schema), Some);
+        }
+        let spec = OperatorSpec::OverAggregate(OverAggregateSpec {
+            keys: keys.clone(),
+            order_by,
+            calls: window_columns(&time, gap_ms),
+            input: below.properties.changes,
+            emit: if changes == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
         });
-        Ok(Relation { nodes: vec![node], columns, pending: None })
+        self.append_by_keys(input, &keys, spec, &window_fields(), changes)
     }
+}
+
+fn window_columns(time: &PhysicalExprRef, gap_ms: i64) -> Vec<OverCall> {
+    let calls =
+        session_parts().into_iter().zip(window_fields()).map(|(function, output)| OverCall {
+            function: function.into(),
+            args: vec![Arc::clone(time), lit(gap_ms)],
+            filter: None,
+            distinct: false,
+            ignore_nulls: false,
+            frame: WindowFrame::new(None),
+            output,
+        });
+    calls.collect()
 }

@@ -131,12 +131,7 @@ fn whole(value: &ScalarValue) -> Option<i64> {
 pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
     let columns = window.schema.fields().len();
     let Some(running) = Running::of(window, input) else {
-        return Properties {
-            changes: if input.bounded { ChangelogMode::AppendOnly } else { ChangelogMode::Retract },
-            upsert_keys: input.upsert_keys.clone(),
-            state: State::EveryRow,
-            ..Properties::plain(columns, input.bounded)
-        };
+        return recomputed(columns, input);
     };
     let mut known = Properties { state: State::EveryKey, ..input.passed() };
     known.times.resize(columns, None);
@@ -155,4 +150,14 @@ pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
         }
     }
     known
+}
+
+/// Says what comes of rows to which columns are appended that any other row of their key may change.
+pub(super) fn recomputed(columns: usize, input: &Properties) -> Properties {
+    Properties {
+        changes: if input.bounded { ChangelogMode::AppendOnly } else { ChangelogMode::Retract },
+        upsert_keys: input.upsert_keys.clone(),
+        state: State::EveryRow,
+        ..Properties::plain(columns, input.bounded)
+    }
 }

@@ -10,6 +10,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_engine::wording::describe_ms;
 
 use super::nodes::{Node, WINDOW_COLUMNS, with_window_columns};
+use super::over::recomputed;
 use super::property::{
     Cut, Domain, OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowKind,
     WindowPart,
@@ -43,6 +44,9 @@ impl SessionTable {
 impl Node for SessionTable {
     fn properties(&self, inputs: &[&Properties], _: Results) -> Result<Properties> {
         let input = only(inputs)?;
+        if input.keeps_windows_open() {
+            return Ok(recomputed(self.schema.fields().len(), input));
+        }
         let time = column_of(&self.time, self.input.schema()).and_then(|time| input.times[time]);
         let domain = time.and_then(TimeColumn::above_watermark).unwrap_or(Domain::Event);
         let kind = WindowKind { window: Cut::Session { gap_ms: self.gap_ms }, domain };
