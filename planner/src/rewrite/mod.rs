@@ -18,6 +18,7 @@ pub(crate) mod leaves;
 mod marks;
 mod simplify;
 mod top_n;
+mod volatile;
 mod watermarks;
 
 use std::sync::Arc;
@@ -98,7 +99,8 @@ fn last_rules() -> Rules {
 /// What DataFusion's rules complain about and what [`stream::check`] does.
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
     let plan = walk(plan, &[&grouping_sets::of_node], &[])?;
-    let plan = top_n::of_plan(run(rules(&plan)?, plan)?, results)?;
+    let plan = volatile::of_plan(run(rules(&plan)?, plan)?, results)?;
+    let plan = top_n::of_plan(plan, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Only now subqueries are joins, which may wait for watermarks.
     let plan = watermarks::drop_unused(&plan, awaited)?;

@@ -1,0 +1,119 @@
+//! Volatile calls over updates become columns.
+//!
+//! A row that is taken back must have the values with which it came. Projections and filters keep them, so all other
+//! nodes have theirs computed by one.
+
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, JoinType};
+use datafusion::error::Result;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
+use rainstorm_engine::graph::ChangelogMode;
+
+use crate::stream::{Results, derive};
+use crate::visit::Rewrite;
+
+/// Rewrites the aggregations, joins and OVERs of a plan.
+///
+/// # Errors
+/// Where a table's options are refused.
+pub(super) fn of_plan(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
+    let mut values = Values::default();
+    let rewritten = plan.rewrite_up(|node| {
+        if !computes_over_updates(&node, results)? {
+            return Ok(Transformed::no(node));
+        }
+        let columns = node.schema().columns();
+        let node = match node {
+            LogicalPlan::Join(join) => values.of_join(join)?,
+            other => values.of_single(&other)?,
+        };
+        LogicalPlanBuilder::from(node)
+            .project(columns.into_iter().map(Expr::Column))?
+            .build()
+            .map(Transformed::yes)
+    })?;
+    Ok(rewritten.data)
+}
+
+fn computes_over_updates(node: &LogicalPlan, results: Results) -> Result<bool> {
+    let is_known =
+        matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Join(_) | LogicalPlan::Window(_));
+    if !is_known || !node.expressions().iter().any(Expr::is_volatile) {
+        return Ok(false);
+    }
+    Ok(derive(node, results)?
+        .inputs
+        .iter()
+        .any(|it| it.properties.changes == ChangelogMode::Retract))
+}
+
+/// Calls that have been taken out of expressions.
+#[derive(Default)]
+struct Values {
+    calls: Vec<Expr>,
+    /// How many columns were made before, so that each has a name of its own.
+    appended: usize,
+}
+
+impl Values {
+    fn name(&self, place: usize) -> String {
+        format!("drawn value {}", self.appended + place + 1)
+    }
+
+    /// Puts columns in the place of the volatile calls that can be computed of an input's rows.
+    fn take(&mut self, expr: Expr, input: &DFSchema) -> Result<Expr> {
+        let replaced = expr.transform_down(|part| {
+            if !part.is_volatile_node() || !part.column_refs().iter().all(|it| input.has_column(it))
+            {
+                return Ok(Transformed::no(part));
+            }
+            let place =
+                self.calls.iter().position(|known| *known == part).unwrap_or(self.calls.len());
+            self.calls.extend((place == self.calls.len()).then_some(part));
+            Ok(Transformed::yes(ident(self.name(place))))
+        });
+        Ok(replaced?.data)
+    }
+
+    /// Returns that input with these columns.
+    fn append_to(&mut self, input: &LogicalPlan) -> Result<LogicalPlan> {
+        if self.calls.is_empty() {
+            return Ok(input.clone());
+        }
+        let calls =
+            self.calls.iter().enumerate().map(|(place, call)| call.clone().alias(self.name(place)));
+        let columns = input.schema().iter().map(Expr::from).chain(calls);
+        let plan = LogicalPlanBuilder::from(input.clone()).project(columns)?.build();
+        self.appended += std::mem::take(&mut self.calls).len();
+        plan
+    }
+
+    fn of_single(&mut self, node: &LogicalPlan) -> Result<LogicalPlan> {
+        let (input, names) = (node.inputs()[0], NamePreserver::new(node));
+        let exprs = node
+            .expressions()
+            .into_iter()
+            .map(|expr| Ok(names.save(&expr).restore(self.take(expr, input.schema())?)));
+        node.with_new_exprs(exprs.collect::<Result<_>>()?, vec![self.append_to(input)?])
+    }
+
+    /// A key is drawn for its side's rows. The rest of a condition is for each pair of an inner join, and for each left
+    /// row of others, which keep no pairs.
+    fn of_join(&mut self, mut join: Join) -> Result<LogicalPlan> {
+        let of_pairs =
+            join.filter.take_if(|it| it.is_volatile() && join.join_type == JoinType::Inner);
+        for expr in join.on.iter_mut().map(|(left, _)| left).chain(&mut join.filter) {
+            *expr = self.take(expr.clone(), join.left.schema())?;
+        }
+        join.left = self.append_to(&join.left)?.into();
+        for expr in join.on.iter_mut().map(|(_, right)| right).chain(&mut join.filter) {
+            *expr = self.take(expr.clone(), join.right.schema())?;
+        }
+        join.right = self.append_to(&join.right)?.into();
+        let pairs = LogicalPlan::Join(join).recompute_schema()?;
+        let Some(condition) = of_pairs else { return Ok(pairs) };
+        let condition = self.take(condition, pairs.schema())?;
+        LogicalPlanBuilder::from(self.append_to(&pairs)?).filter(condition)?.build()
+    }
+}
