@@ -16,7 +16,7 @@ use rainstorm_engine::wording::with_sql_types;
 use super::ordered::Ordered;
 use super::relation::Relation;
 use super::{Lowering, Share};
-use crate::stream::{Derived, Running, is_arrival, unaliased};
+use crate::stream::{Derived, Running, goes_by_arrival, unaliased};
 
 impl Lowering<'_> {
     pub(super) fn over(
@@ -35,10 +35,7 @@ impl Lowering<'_> {
         }
         let running = Running::of(window, &below.properties);
         let is_by_arrival = running.as_ref().is_some_and(|it| it.order_by.is_empty())
-            || first
-                .order_by
-                .iter()
-                .any(|sort| is_arrival(&sort.expr, window.input.schema(), &below.properties));
+            || goes_by_arrival(&first.order_by, window.input.schema(), &below.properties);
         if self.share == Share::Best && node.properties.bounded && !is_by_arrival {
             // Batch computes it once as well, and spares the bytes by which rows are kept in order.
             return self.refuse(node.plan);

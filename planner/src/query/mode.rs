@@ -12,7 +12,7 @@ use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::lower::Share;
 use crate::settings::RuntimeMode;
-use crate::stream::{Results, derive, is_arrival, unaliased};
+use crate::stream::{Results, derive, goes_by_arrival, unaliased};
 
 /// A plan for either engine.
 #[derive(Debug)]
@@ -59,8 +59,7 @@ impl Inputs {
                 // Only streams tell of retractions that take nothing back.
                 LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,
                 LogicalPlan::Extension(_) => inputs.are_files = false,
-                LogicalPlan::Window(window) if goes_by_arrival(window)? => inputs.are_files = false,
-                _ => {}
+                other => inputs.are_files &= !orders_by_arrival(other)?,
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -69,16 +68,18 @@ impl Inputs {
 }
 
 /// Tells whether rows are ordered by processing time: in batch all have the same.
-fn goes_by_arrival(window: &Window) -> DataFusionResult<bool> {
-    let Some(Expr::WindowFunction(call)) = window.window_expr.first().map(unaliased) else {
-        return Ok(false);
+fn orders_by_arrival(node: &LogicalPlan) -> DataFusionResult<bool> {
+    let (order_by, input) = match node {
+        LogicalPlan::Sort(sort) => (&sort.expr, &sort.input),
+        LogicalPlan::Window(Window { window_expr, input, .. }) => {
+            match window_expr.first().map(unaliased) {
+                Some(Expr::WindowFunction(call)) => (&call.params.order_by, input),
+                _ => return Ok(false),
+            }
+        }
+        _ => return Ok(false),
     };
-    let input = derive(&window.input, Results::Changes)?.properties;
-    Ok(call
-        .params
-        .order_by
-        .iter()
-        .any(|sort| is_arrival(&sort.expr, window.input.schema(), &input)))
+    Ok(goes_by_arrival(order_by, input.schema(), &derive(input, Results::Changes)?.properties))
 }
 
 /// Tells whether a node has totals or values of queries: in a stream each change of these touches all rows.

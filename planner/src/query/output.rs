@@ -6,11 +6,11 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{
     Expr, FetchType, Limit, LogicalPlan, LogicalPlanBuilder, SkipType, Sort, SortExpr,
 };
-use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
+use rainstorm_engine::graph::LimitSpec;
 use sqlparser::tokenizer::Span;
 
 use crate::error::{fail, unsupported};
-use crate::rewrite::first_rows;
+use crate::rewrite::{first_rows, needs_top_n};
 use crate::script::SortColumn;
 use crate::stream::{Results, derive, unaliased};
 
@@ -36,22 +36,23 @@ impl Output {
         })
     }
 
-    /// Leaves LIMIT to the job where the first rows change as others come, for ever.
+    /// Leaves LIMIT to the job where it is a Top-N.
     pub(super) fn updating(self) -> Result<Self> {
         let Some(count) = self.limit else { return Ok(self) };
         let known = derive(&self.plan, Results::Changes)?.properties;
-        let is_updated = known.changes == ChangelogMode::Retract;
-        if known.bounded || (self.order_by.is_empty() && !is_updated) {
-            return Ok(self);
-        }
         let columns = self.plan.schema().columns();
         let order_by = self.order_by.iter().map(|by| SortExpr {
             expr: Expr::Column(columns[by.index].clone()),
             asc: !by.descending,
             nulls_first: by.nulls_first,
         });
-        let plan = first_rows(self.plan, order_by.collect(), self.offset, count)?;
-        Ok(Self { plan, order_by: Vec::new(), offset: 0, limit: None, ..self })
+        let order_by: Vec<_> = order_by.collect();
+        if !needs_top_n(&order_by, self.plan.schema(), &known) {
+            return Ok(self);
+        }
+        let plan = first_rows(self.plan, order_by, self.offset, count)?;
+        let order_by = if known.bounded { self.order_by } else { Vec::new() };
+        Ok(Self { plan, order_by, offset: 0, limit: None, ..self })
     }
 
     pub(super) fn of(plan: LogicalPlan) -> Result<Self> {

@@ -46,7 +46,7 @@ use self::filters::PushDownFilters;
 pub(crate) use self::guards::{Asked, filtered, guarded, lazy};
 use self::marks::MarkSubqueries;
 pub(crate) use self::simplify::Simplify;
-pub(crate) use self::top_n::first_rows;
+pub(crate) use self::top_n::{first_rows, needs_top_n};
 use crate::error::{fail, unsupported};
 use crate::options::options;
 use crate::stream::{self, Results};

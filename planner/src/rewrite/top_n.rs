@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, ScalarValue};
+use datafusion::common::{Column, DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -12,7 +12,9 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::graph::{ChangelogMode, Ranking};
 
-use crate::stream::{Results, Running, TopN, derive, node_of, plan_of, unaliased};
+use crate::stream::{
+    Properties, Results, Running, TopN, derive, goes_by_arrival, node_of, plan_of, unaliased,
+};
 
 /// Makes a node for the first rows of filters on ROW_NUMBER, RANK or DENSE_RANK, and of LIMIT where rows
 /// never end.
@@ -52,8 +54,13 @@ pub(super) fn without_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(rewritten.data)
 }
 
-/// LIMIT of rows in an order, or of updated ones, changes with each of them. Of rows that end it takes the
-/// first once all are there, and without an order the first that come.
+/// Tells whether a LIMIT is a Top-N. That of rows in an order, or of updated ones, changes with each of them. Rows that
+/// end are sorted once all are there, unless that is by their arrival, which no column shows.
+pub(crate) fn needs_top_n(order_by: &[SortExpr], schema: &DFSchema, input: &Properties) -> bool {
+    let changes = !order_by.is_empty() || input.changes == ChangelogMode::Retract;
+    (changes && !input.bounded) || goes_by_arrival(order_by, schema, input)
+}
+
 fn of_limit(limit: Limit, results: Results) -> Result<Transformed<LogicalPlan>> {
     let (SkipType::Literal(offset), FetchType::Literal(Some(count))) =
         (limit.get_skip_type()?, limit.get_fetch_type()?)
@@ -70,9 +77,7 @@ fn of_limit(limit: Limit, results: Results) -> Result<Transformed<LogicalPlan>> 
         LogicalPlan::Sort(sort) => (sort.input.as_ref(), sort.expr.clone()),
         input => (input, Vec::new()),
     };
-    let known = derive(input, results)?.properties;
-    let is_updated = known.changes == ChangelogMode::Retract;
-    if known.bounded || (order_by.is_empty() && !is_updated) {
+    if !needs_top_n(&order_by, input.schema(), &derive(input, results)?.properties) {
         return Ok(Transformed::no(LogicalPlan::Limit(limit)));
     }
     let top = first_rows(input.clone(), order_by, offset, count)?;

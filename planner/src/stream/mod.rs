@@ -29,7 +29,7 @@ pub(crate) use check::check;
 pub(crate) use interval::Bounds;
 pub(crate) use join::{JoinMethod, WindowPairs, as_of, conditions, is_lookup};
 pub(crate) use nodes::{TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of};
-pub(crate) use over::{Running, is_arrival};
+pub(crate) use over::{Running, goes_by_arrival, is_arrival};
 pub(crate) use property::{
     Domain, OutputWatermark, Properties, Results, State, TimeColumn, WindowPart,
 };

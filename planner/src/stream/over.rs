@@ -55,6 +55,15 @@ pub(crate) fn is_arrival(expr: &Expr, schema: &DFSchema, input: &Properties) -> 
         || column_of(expr, schema).is_some_and(|it| input.times[it] == Some(TimeColumn::Processing))
 }
 
+/// Tells whether any part of an order is.
+pub(crate) fn goes_by_arrival(
+    order_by: &[SortExpr],
+    schema: &DFSchema,
+    input: &Properties,
+) -> bool {
+    order_by.iter().any(|sort| is_arrival(&sort.expr, schema, input))
+}
+
 /// Returns the time that a RANGE with distances has made a number of.
 fn uncounted<'a>(key: &'a Expr, schema: &DFSchema) -> &'a Expr {
     let Expr::Cast(cast) = unaliased(key) else { return key };
