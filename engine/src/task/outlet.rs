@@ -1,6 +1,7 @@
 //! Where a task's rows go: over its edges, into a table, or to a client.
 
 use arrow::array::Array;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 use super::output::{Control, EdgeWriter, FlushWhen};
 use super::{ClientSink, Task};
@@ -33,10 +34,17 @@ impl TableWriter {
 
     async fn write(&mut self, batch: Batch) -> Result<()> {
         let mut not_null = self.not_null.iter();
-        if let Some((_, name)) = not_null.find(|(index, _)| batch.column(*index).null_count() > 0) {
+        let first_null =
+            |index: usize| batch.column(index).nulls()?.iter().position(|valid| !valid);
+        if let Some((row, name)) =
+            not_null.find_map(|(index, name)| Some((first_null(*index)?, name)))
+        {
+            let row = row_text(&batch, row);
             return Err(Error::MalformedRow {
                 location: format!("insert into table '{}'", self.table),
-                reason: format!("column '{name}' is NOT NULL, and the query gives it a NULL"),
+                reason: format!(
+                    "column '{name}' is NOT NULL, and the query gives it a NULL in row ({row})"
+                ),
             });
         }
         self.is_idle = false;
@@ -47,6 +55,22 @@ impl TableWriter {
         self.watermark = watermark;
         self.is_idle = false;
     }
+}
+
+/// Writes a row for a message, with the beginning of each value.
+fn row_text(batch: &Batch, row: usize) -> String {
+    let options = FormatOptions::new().with_null("NULL");
+    let value = |column| {
+        let text = ArrayFormatter::try_new(column, &options).map(|it| it.value(row).to_string());
+        format!("{:.40}", text.unwrap_or_default())
+    };
+    batch
+        .rows()
+        .columns()
+        .iter()
+        .map(|column| value(column.as_ref()))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The end of a task's chain.
