@@ -245,6 +245,12 @@ impl Lowering<'_> {
         known: [&Derived<'_>; 2],
         sides: &Sides,
     ) -> Result<()> {
+        let is_one_row =
+            |side: &&Derived<'_>| side.properties.upsert_keys.iter().any(Vec::is_empty);
+        let is_endless = known.iter().any(|side| !side.properties.bounded);
+        if spec.on.is_empty() && is_endless && !known.iter().any(is_one_row) {
+            self.warn("a join without an equality multiplies: each row meets all of the other side, in one task".to_owned());
+        }
         let grows = |side: usize| {
             let (own, other) = (&known[side].properties, &known[1 - side].properties);
             spec.ttl[side].is_none()

@@ -297,6 +297,12 @@ impl<'a> Lowering<'a> {
             Some(other) => return internal_err!("event time {other} is no column"),
             None => None,
         };
+        if time.is_some() && !below.properties.bounded && below.properties.keeps_windows_open() {
+            self.warn(format!(
+                "no watermark advances {}: its windows are updated and never close",
+                table.window
+            ));
+        }
         input.columns.extend(WindowPart::ALL.map(Place::Window));
         input.pending = Some(PendingWindow { window: table.window, time });
         Ok(input)

@@ -110,6 +110,8 @@ impl StatementParser<'_> {
             return Ok(Statement::AnalyzeJob(self.parse_job_name()?));
         }
         let explained = if analyzes { Statement::Analyze } else { Statement::Explain };
+        // Flink shows changes only where they are asked for.
+        self.accept("CHANGELOG_MODE");
         if self.accept("PLAN") {
             self.expect("FOR")?;
         }
