@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::engine::{Changes, Emitted, plan, run};
+use super::engine::{Changes, Emitted, plan, run, run_restored};
 use super::interpret::{self, Row};
 use super::random::Random;
 use super::table::{LOOKUP, Table};
@@ -18,6 +18,8 @@ pub(crate) struct Case {
     pub(crate) root: Node,
     /// Whether the interpreter is checked against DataFusion.
     pub(crate) asks_batch: bool,
+    /// After how many seconds it is restored.
+    pub(crate) restored_after: u64,
 }
 
 /// What is wrong, and how.
@@ -42,7 +44,12 @@ type Counts = BTreeMap<String, i64>;
 impl Case {
     pub(crate) fn by_time(random: &mut Random) -> Self {
         let tables = Table::all(random);
-        Self { root: generate::query(random), tables, asks_batch: true }
+        Self {
+            root: generate::query(random),
+            tables,
+            asks_batch: true,
+            restored_after: 1 + random.below(6) as u64,
+        }
     }
 
     pub(crate) fn of_updates(random: &mut Random) -> Self {
@@ -52,7 +59,12 @@ impl Case {
             table.bounded = false;
         }
         // DataFusion by itself is wrong about constant conditions above totals, which are frequent here.
-        Self { root: generate::query_of_updates(random), tables, asks_batch: false }
+        Self {
+            root: generate::query_of_updates(random),
+            tables,
+            asks_batch: false,
+            restored_after: 1 + random.below(6) as u64,
+        }
     }
 
     pub(crate) fn script(&self) -> String {
@@ -63,7 +75,7 @@ impl Case {
         script + &query(&self.root, &self.tables, Dialect::Streaming) + ";\n"
     }
 
-    /// Runs the query as one task and as three.
+    /// Runs the query as one task or as three, and once more with a restore at the other number.
     ///
     /// # Errors
     /// The first difference to what it has to answer.
@@ -73,25 +85,35 @@ impl Case {
             self.check_batch(rows)?;
         }
         let before = interpret::answer(&self.root, &self.tables, false);
-        for parallelism in [1, 3] {
-            let graph = match plan(&self.script(), parallelism) {
-                Ok(graph) => graph,
-                Err(detail) if detail.contains("code: Unsupported") => {
-                    return Ok(Outcome::Refused(said(&detail)));
-                }
-                Err(detail) => return Err(Difference { kind: said(&detail), detail }),
-            };
-            let emitted = run(graph).map_err(|detail| Difference {
+        let (tasks, other) = if self.restored_after.is_multiple_of(2) { (1, 3) } else { (3, 1) };
+        let graphs = match plan(&self.script(), other)
+            .and_then(|first| Ok([first, plan(&self.script(), tasks)?]))
+        {
+            Ok(graphs) => graphs,
+            Err(detail) if detail.contains("code: Unsupported") => {
+                return Ok(Outcome::Refused(said(&detail)));
+            }
+            Err(detail) => return Err(Difference { kind: said(&detail), detail }),
+        };
+        let runs = [
+            (format!(", {other} tasks"), run(graphs[0].clone())),
+            (
+                format!(" of a restored job, {tasks} tasks after {} s", self.restored_after),
+                run_restored(graphs, self.restored_after),
+            ),
+        ];
+        for (how, emitted) in runs {
+            let emitted = emitted.map_err(|detail| Difference {
                 kind: format!("failed: {}", said(&detail)),
                 detail,
             })?;
             let Emitted { before_end, at_end } = emitted;
             if let Some(rows) = &before {
-                compare(&format!("before the end, {parallelism} tasks"), rows, &before_end)?;
+                compare(&format!("before the end{how}"), rows, &before_end)?;
             }
             if let Some(rows) = &end {
                 let all = before_end.into_iter().chain(at_end).collect::<Changes>();
-                compare(&format!("at the end, {parallelism} tasks"), rows, &all)?;
+                compare(&format!("at the end{how}"), rows, &all)?;
             }
         }
         Ok(Outcome::Right)

@@ -8,17 +8,18 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Int64Type, TimeUnit, TimestampMicrosecondType};
 use async_trait::async_trait;
-use rainstorm_engine::JobId;
+use rainstorm_engine::Epoch;
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::storage::Storage;
-use rainstorm_engine::task::{ClientSink, run_local_to};
+use rainstorm_engine::task::ClientSink;
 use rainstorm_engine::time::{ClockRef, QuietClock, SimulatedClock, TimestampMs};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
 use rainstorm_planner::session::Session;
 
+use super::attempt::{Attempt, Checkpoint};
 use super::table::OPEN_MS;
 use super::value::{START_MS, Value};
 
@@ -57,22 +58,60 @@ pub(crate) fn plan(script: &str, parallelism: usize) -> Result<JobGraph, String>
 /// # Errors
 /// What it failed with, or that it does not end.
 pub(crate) fn run(graph: JobGraph) -> Result<Emitted, String> {
+    let emitted = Arc::default();
+    attempt(graph, Checkpoint::default(), 0, &emitted, async |tasks, _| tasks.reports().await)?;
+    Ok(taken(&emitted))
+}
+
+/// Runs a job for some seconds, with a checkpoint at the end of each, and goes on from the last with another graph.
+/// Batches come once a second, so that they do at the same times as without that.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) fn run_restored(
+    [first, second]: [JobGraph; 2],
+    seconds: u64,
+) -> Result<Emitted, String> {
+    let emitted = Arc::default();
+    let last = attempt(first, Checkpoint::default(), 0, &emitted, async |tasks, clock| {
+        let mut last = Checkpoint::default();
+        for epoch in 1..=seconds {
+            // Windows of processing time end at whole seconds.
+            clock.sleep_until(clock.instant_at(START_MS + epoch as i64 * 1000 - 100)).await;
+            last = tasks.checkpoint(Epoch(epoch)).await?;
+        }
+        Ok(last)
+    })?;
+    attempt(second, last, seconds, &emitted, async |tasks, _| tasks.reports().await)?;
+    Ok(taken(&emitted))
+}
+
+/// Runs tasks from a second on, until a script has ended.
+fn attempt<T>(
+    graph: JobGraph,
+    from: Checkpoint,
+    second: u64,
+    emitted: &Arc<Mutex<Emitted>>,
+    script: impl AsyncFnOnce(&mut Attempt, &ClockRef) -> rainstorm_engine::Result<T>,
+) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().build();
-    let clock = Arc::new(QuietClock::new(START_MS));
-    let emitted = Arc::new(Mutex::new(Emitted::default()));
-    let shared: ClockRef = Arc::clone(&clock) as _;
-    let connectors = ConnectorContext { storage: Storage::default(), clock: shared };
-    let client = Client { emitted: Arc::clone(&emitted), clock: Arc::clone(&clock) };
+    let clock = Arc::new(QuietClock::new(START_MS + second as i64 * 1000));
+    let connectors = ConnectorContext { storage: Storage::default(), clock: clock.clone() };
+    let client = Client { emitted: Arc::clone(emitted), clock: Arc::clone(&clock) };
+    let run = async {
+        let mut tasks = Attempt::start(&Arc::new(graph), from, &connectors, client).await?;
+        script(&mut tasks, &connectors.clock).await
+    };
     runtime.expect("a runtime").block_on(async {
         tokio::select! {
-            ended = run_local_to(JobId::new("test"), Arc::new(graph), connectors, client) => {
-                ended.map_err(|error| error.to_string())
-            }
-            () = clock.go_until(TimestampMs::MAX) => Err("the job does not end".to_owned()),
+        ended = run => ended.map_err(|error| error.to_string()),
+        () = clock.go_until(TimestampMs::MAX) => Err("the job does not end".to_owned()),
         }
-    })?;
-    let mut emitted = emitted.lock().unwrap_or_else(PoisonError::into_inner);
-    Ok(std::mem::take(&mut *emitted))
+    })
+}
+
+fn taken(emitted: &Mutex<Emitted>) -> Emitted {
+    std::mem::take(&mut emitted.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
 #[derive(Clone)]

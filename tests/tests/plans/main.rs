@@ -5,6 +5,7 @@
 //! `RAINSTORM_PLANS_ALL` also of what is known to go wrong. A failure shows the seed of its case,
 //! and the smallest script found that fails alike.
 
+mod attempt;
 mod batch;
 mod case;
 mod engine;
@@ -99,7 +100,7 @@ fn random_queries_answer_as_they_have_to() {
 
 #[test]
 fn random_queries_of_updates_answer_as_they_have_to() {
-    check_all(Case::of_updates, 400);
+    check_all(Case::of_updates, 1000);
 }
 
 #[expect(clippy::print_stdout, reason = "a test tells its seed")]

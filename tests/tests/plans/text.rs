@@ -111,6 +111,9 @@ impl Text<'_> {
         });
         let window = keys + &clause("ORDER BY", order_by, ", ");
         let call = match call {
+            OverCall::Session { gap_ms, is_end } => {
+                return self.session(node, over, *gap_ms, *is_end);
+            }
             OverCall::Number => format!("ROW_NUMBER() OVER ({window})"),
             OverCall::Rank => format!("RANK() OVER ({window})"),
             OverCall::DenseRank => format!("DENSE_RANK() OVER ({window})"),
@@ -122,6 +125,18 @@ impl Text<'_> {
         let qualify = at_most.map(|most| format!(" QUALIFY {call} <= {most}")).unwrap_or_default();
         let head = head(node, names(input).chain([call]));
         format!("SELECT {head} FROM {}{qualify}", self.relation(input))
+    }
+
+    fn session(&mut self, node: &Node, over: &Over, gap_ms: i64, is_end: bool) -> String {
+        let Over { input, keys, order_by, .. } = over;
+        let column = |index: usize| input.columns[index].name.clone();
+        let keys = clause("PARTITION BY", keys.iter().copied().map(column), ", ");
+        let part = if is_end { "window_end" } else { "window_start" };
+        let head = head(node, (0..input.columns.len()).map(column).chain([part.to_owned()]));
+        let (source, time, gap) = (self.named(input), column(order_by[0].0), seconds(gap_ms));
+        format!(
+            "SELECT {head} FROM TABLE(SESSION(TABLE {source}{keys}, DESCRIPTOR({time}), {gap}))"
+        )
     }
 
     fn aggregate(&mut self, node: &Node, aggregate: &Aggregate) -> String {

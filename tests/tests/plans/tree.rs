@@ -190,6 +190,11 @@ pub(crate) enum OverCall {
     Range(Call),
     /// Of the row and so many before it.
     Rows(Call, usize),
+    /// `window_start` or `window_end` of SESSION, by the time that rows are ordered by first.
+    Session {
+        gap_ms: i64,
+        is_end: bool,
+    },
 }
 
 impl Node {

@@ -24,10 +24,15 @@ pub(crate) fn query(random: &mut Random) -> Node {
     finished(root, &mut generator.named)
 }
 
-/// Makes a query of joins without a bound, subqueries, set operations, Top-N and OVER.
+/// Makes a query of joins without a bound, subqueries, set operations, Top-N, OVER and sessions.
 pub(crate) fn query_of_updates(random: &mut Random) -> Node {
     let depth = 1 + random.below(3);
-    Generator { random, named: 0 }.updated(depth)
+    let mut generator = Generator { random, named: 0 };
+    if generator.random.percent(20) {
+        generator.in_order_of_time()
+    } else {
+        generator.updated(depth)
+    }
 }
 
 /// Makes sure that a query is a SELECT of columns that have a value of their own.

@@ -2,7 +2,9 @@
 
 use super::Generator;
 use crate::expression::Expr;
-use crate::tree::{Bound, Function, Join, JoinKind, Node, Op, Over, OverCall, Role, Semi, Set};
+use crate::tree::{
+    Aggregate, Bound, Call, Function, Join, JoinKind, Node, Op, Over, OverCall, Role, Semi, Set,
+};
 use crate::value::Type;
 
 impl Generator<'_> {
@@ -24,6 +26,38 @@ impl Generator<'_> {
             _ => self.aggregate(input),
         };
         self.exact(rows, &[Type::Int, Type::Text, Type::Int])
+    }
+
+    /// Makes OVER by event time, or sessions, which may be of times that change.
+    pub(super) fn in_order_of_time(&mut self) -> Node {
+        const TIME: usize = 4;
+        let (input, is_updated) = (Box::new(self.scan()), self.random.percent(30));
+        let mut columns = Vec::from([0, 1, TIME].map(|it| self.renamed(&input.columns[it])));
+        let op = if is_updated {
+            columns[1] = self.new_column(Type::Text);
+            columns[2].role = Role::Plain;
+            let calls = vec![Call { function: Function::Max, column: TIME, filter: None }];
+            Op::Aggregate(Aggregate { input, filter: None, keys: vec![0, 2], calls, having: None })
+        } else {
+            Op::Select { input, items: [0, 1, TIME].map(Expr::Column).into(), filter: None }
+        };
+        let input = Box::new(self.node(op, columns));
+        let aggregate =
+            self.call(&input).filter(|it| !is_updated && it.function != Function::Average);
+        let (call, of) = match aggregate {
+            Some(call) if self.random.percent(50) => (OverCall::Range(call), Type::Int),
+            Some(call) => (OverCall::Rows(call, self.random.below(4)), Type::Int),
+            None => {
+                let (gap_ms, is_end) = (self.random.between(1, 4) * 1000, self.random.percent(50));
+                (OverCall::Session { gap_ms, is_end }, Type::Time)
+            }
+        };
+        let sorted = if matches!(call, OverCall::Rows(..)) { 3 } else { 1 };
+        let order_by = [2, 0, 1].map(|column| (column, false))[..sorted].to_vec();
+        let keys = Vec::from_iter(self.random.percent(70).then_some(0));
+        let mut columns = input.columns.iter().map(|it| self.new_column(it.of)).collect::<Vec<_>>();
+        columns.push(self.new_column(of));
+        self.node(Op::Over(Over { input, keys, order_by, call, at_most: None }), columns)
     }
 
     /// Selects columns of these types, and computes those that are not there.
