@@ -13,12 +13,13 @@ use super::join::keys::{
 };
 use super::join::pairs::Pairs;
 use super::join::shape::{JoinShape, Marked, Role};
-use super::join::state::{self, SideRows};
+use super::join::state::{self, SideWriter};
 use super::join::table::Table;
 use super::passed::Passed;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::Batch;
 use crate::graph::{IntervalJoinSpec, OperatorNode};
+use crate::state::lists::Saved;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -47,7 +48,7 @@ pub(super) struct IntervalJoin {
     sides: [BTreeMap<i64, Slice>; 2],
     passed: Passed,
     late_rows: u64,
-    key_groups: u16,
+    writers: [SideWriter; 2],
     probing: Option<Probing>,
 }
 
@@ -72,6 +73,8 @@ struct Slice {
     times: Vec<i64>,
     /// Whether each row has found a partner; empty where that does not count.
     marks: Vec<bool>,
+    /// The same at the last snapshot.
+    saved_marks: Vec<bool>,
     /// The last time among them.
     last: Option<i64>,
 }
@@ -114,7 +117,7 @@ impl IntervalJoin {
             sides: [BTreeMap::new(), BTreeMap::new()],
             passed: Passed::new(context),
             late_rows: 0,
-            key_groups: context.key_group_count,
+            writers: SideWriter::both(context.key_group_count),
             probing: None,
         })
     }
@@ -289,6 +292,15 @@ impl Arrived {
 }
 
 impl Slice {
+    /// Returns the rows and their marks. All are written anew where a saved one has found its first partner.
+    fn for_snapshot(&mut self) -> (&mut Table, &[bool]) {
+        if !self.marks.starts_with(&self.saved_marks) {
+            self.table.saved = Saved::Nothing;
+        }
+        self.saved_marks.clone_from(&self.marks);
+        (&mut self.table, &self.marks)
+    }
+
     fn push(&mut self, arrived: &Arrived, found: &[bool]) -> Result<()> {
         self.last = self.last.max(arrived.times.iter().max().copied());
         self.times.extend_from_slice(&arrived.times);
@@ -297,7 +309,9 @@ impl Slice {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.table.memory_bytes() + self.times.capacity() * size_of::<i64>() + self.marks.capacity()
+        self.table.memory_bytes()
+            + self.times.capacity() * size_of::<i64>()
+            + 2 * self.marks.capacity()
     }
 }
 
@@ -380,11 +394,8 @@ impl Operator for IntervalJoin {
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         for side in 0..2 {
-            let mut rows = SideRows::default();
-            for Slice { table, marks, .. } in self.sides[side].values() {
-                rows.add(table.batches(), table.hashes(), marks, self.key_groups);
-            }
-            rows.write(side, &self.shape.schemas[side], writer)?;
+            let tables = self.sides[side].values_mut().map(Slice::for_snapshot).collect();
+            self.writers[side].write(tables, &self.keys[side], writer)?;
         }
         self.passed.write(writer)
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, BooleanArray, Int8Array, RecordBatch, UInt32Array};
 use arrow::buffer::NullBuffer;
-use arrow::compute::{concat_batches, take};
+use arrow::compute::take;
 use datafusion::common::JoinType;
 
 use super::join::cursor::Cursor;
@@ -15,6 +15,7 @@ use super::join::table::Table;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::Batch;
 use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
+use crate::state::lists::Lists;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -35,6 +36,7 @@ pub(super) struct LookupJoin {
     table: Table,
     is_complete: bool,
     writes_table: bool,
+    lists: Lists,
     probing: Option<Probing>,
 }
 
@@ -74,6 +76,7 @@ impl LookupJoin {
             table: Table::default(),
             is_complete: false,
             writes_table: context.subtask == 0,
+            lists: Lists::new("table", VERSION),
             probing: None,
         })
     }
@@ -219,10 +222,10 @@ impl Operator for LookupJoin {
         if !self.writes_table {
             return Ok(());
         }
-        let schema = &self.shape.schemas[TABLE];
-        let rows = concat_batches(schema, self.table.batches())
-            .map_err(|error| Error::compute("write the table of a lookup join", error))?;
-        writer.list("table", VERSION, rows)?;
+        self.lists.begin(std::iter::once(&mut self.table.saved), writer)?;
+        for (_, rows) in self.table.take_unsaved() {
+            self.lists.write(self.table.saved, rows, None, writer)?;
+        }
         if self.is_complete {
             // One row says that the table has ended, since an empty table leaves nothing behind.
             let marker = Arc::new(BooleanArray::from(vec![true])) as _;

@@ -11,7 +11,7 @@ use super::join::keys::{
 };
 use super::join::pairs::Pairs;
 use super::join::shape::{JoinShape, Marked};
-use super::join::state::{self, SideRows};
+use super::join::state::{self, SideWriter};
 use super::join::table::Table;
 use super::passed::Passed;
 use super::{Operator, OperatorContext, Output};
@@ -38,7 +38,7 @@ pub(super) struct WindowJoin {
     windows: BTreeMap<i64, [Table; 2]>,
     passed: Passed,
     late_rows: u64,
-    key_groups: u16,
+    writers: [SideWriter; 2],
     firing: Firing,
 }
 
@@ -114,7 +114,7 @@ impl WindowJoin {
             windows: BTreeMap::new(),
             passed: Passed::new(context),
             late_rows: 0,
-            key_groups: context.key_group_count,
+            writers: SideWriter::both(context.key_group_count),
             firing: Firing::default(),
         })
     }
@@ -239,14 +239,8 @@ impl Operator for WindowJoin {
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         for side in 0..2 {
-            let mut rows = SideRows::default();
-            for window in self.windows.values() {
-                for batch in window[side].batches() {
-                    let hashes = hash_keys(batch, &self.group_keys[side])?;
-                    rows.add(std::slice::from_ref(batch), &hashes, &[], self.key_groups);
-                }
-            }
-            rows.write(side, &self.shape.schemas[side], writer)?;
+            let tables = self.windows.values_mut().map(|tables| (&mut tables[side], &[][..]));
+            self.writers[side].write(tables.collect(), &self.group_keys[side], writer)?;
         }
         self.passed.write(writer)
     }

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
-use arrow::compute::concat_batches;
+
 use arrow::datatypes::{DataType, Int64Type};
 
 use super::aggregate::Arguments;
 use super::partial_groups::{Grouping, PartialGroups, part};
 use super::window::{Rows, Span, divide};
-use crate::batch::TARGET_BATCH_ROWS;
+use crate::state::lists::{Lists, Saved};
+
 use crate::hash::{hash_columns, key_group};
 use crate::held::held_bytes;
 use crate::state::{StateReader, StateWriter};
@@ -29,6 +30,7 @@ struct Slice {
     parts: Vec<RecordBatch>,
     /// What the parts hold: they are measured as they come, not at each batch.
     parts_bytes: usize,
+    saved: Saved,
     open: Option<PartialGroups>,
     held_bytes: usize,
 }
@@ -47,7 +49,7 @@ impl Slice {
         }
         if self.parts.len() > PARTS_MAX {
             let merged = merge(grouping, self.parts.drain(..))?.seal(grouping)?;
-            self.parts_bytes = 0;
+            (self.parts_bytes, self.saved) = (0, Saved::Nothing);
             self.add_part(merged);
         }
         Ok(())
@@ -93,6 +95,7 @@ fn merge_into<P: Borrow<RecordBatch>>(
 pub(super) struct Slices {
     grouping: Grouping,
     by_span: BTreeMap<Span, Slice>,
+    lists: Lists,
     held_bytes: usize,
     fired_bytes: usize,
 }
@@ -100,7 +103,8 @@ pub(super) struct Slices {
 impl Slices {
     /// Starts without slices.
     pub(super) fn new(grouping: Grouping) -> Self {
-        Self { grouping, by_span: BTreeMap::new(), held_bytes: 0, fired_bytes: 0 }
+        let lists = Lists::new("slices", VERSION);
+        Self { grouping, by_span: BTreeMap::new(), lists, held_bytes: 0, fired_bytes: 0 }
     }
 
     /// Returns what is grouped by and aggregated.
@@ -257,42 +261,22 @@ impl Slices {
         self.held_bytes
     }
 
-    /// Writes all slices, sealed. Small parts are put together; large ones are a table each, which
-    /// shares their memory.
+    /// Seals all slices and writes their new parts, in order.
     pub(super) fn snapshot(
         &mut self,
         writer: &mut StateWriter,
         key_group_count: u16,
     ) -> Result<()> {
         let spans: Vec<Span> = self.by_span.keys().copied().collect();
-        let mut small = Vec::new();
-        for span in spans {
-            self.change(span, Slice::seal)?;
-            for part in self.by_span.get(&span).into_iter().flat_map(|slice| &slice.parts) {
-                let rows = with_span(span, part)?;
-                if rows.num_rows() < TARGET_BATCH_ROWS {
-                    small.push(rows);
-                } else {
-                    self.write(rows, writer, key_group_count)?;
-                }
+        spans.into_iter().try_for_each(|span| self.change(span, Slice::seal))?;
+        self.lists.begin(self.by_span.values_mut().map(|slice| &mut slice.saved), writer)?;
+        for (span, Slice { parts, saved, .. }) in &mut self.by_span {
+            for part in &parts[saved.take_unsaved(parts.len())] {
+                let groups = key_groups(part, self.grouping.num_keys(), key_group_count)?;
+                self.lists.write(*saved, with_span(*span, part)?, Some(groups), writer)?;
             }
         }
-        let Some(first) = small.first() else { return Ok(()) };
-        let rows = concat_batches(&first.schema(), &small)
-            .map_err(|error| Error::compute("put slices together", error))?;
-        self.write(rows, writer, key_group_count)
-    }
-
-    fn write(&self, rows: RecordBatch, writer: &mut StateWriter, count: u16) -> Result<()> {
-        let keys = &rows.columns()[SPAN_COLUMNS..SPAN_COLUMNS + self.grouping.num_keys()];
-        let key_groups = if keys.is_empty() {
-            vec![0; rows.num_rows()]
-        } else {
-            let mut hashes = Vec::new();
-            hash_columns(keys, &mut hashes)?;
-            hashes.into_iter().map(|hash| key_group(hash, count)).collect()
-        };
-        writer.keyed("slices", VERSION, rows, key_groups)
+        writer.gather()
     }
 
     /// Takes slices back that were written, and returns them, some maybe more than once.
@@ -313,6 +297,16 @@ impl Slices {
         }
         Ok(restored)
     }
+}
+
+/// Returns the key groups of a part whose first columns are keys.
+fn key_groups(part: &RecordBatch, keys: usize, count: u16) -> Result<Vec<u16>> {
+    if keys == 0 {
+        return Ok(vec![0; part.num_rows()]);
+    }
+    let mut hashes = Vec::new();
+    hash_columns(&part.columns()[..keys], &mut hashes)?;
+    Ok(hashes.into_iter().map(|hash| key_group(hash, count)).collect())
 }
 
 /// Puts the span before a part's columns.

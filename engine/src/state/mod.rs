@@ -4,13 +4,14 @@
 //! of each row, so that a checkpoint can be read back by other subtasks than wrote it; lists do
 //! not, and are handed to every subtask, which takes what is its own.
 //!
-//! What a watermark bounds is written in full. What has no such bound is written as deltas: tombstones for the
+//! What is small or soon gone is written in full. All else is written as deltas: tombstones for the
 //! rows that have changed since the snapshot before, and then those that there are now.
 
 pub(crate) mod chains;
 pub mod file;
 pub(crate) mod group_table;
 pub(crate) mod keyed_table;
+pub(crate) mod lists;
 mod merge;
 pub(crate) mod pages;
 pub(crate) mod parted_table;
@@ -150,8 +151,32 @@ impl StateWriter {
         key_groups: Vec<u16>,
         slots: Vec<u64>,
     ) -> Result<()> {
+        self.rows(name, version, rows, Some(key_groups), Some(slots))
+    }
+
+    /// Adds rows, which are a delta where they have slots.
+    fn rows(
+        &mut self,
+        name: &str,
+        version: u16,
+        rows: RecordBatch,
+        key_groups: Option<Vec<u16>>,
+        slots: Option<Vec<u64>>,
+    ) -> Result<()> {
+        let Some(slots) = slots else {
+            return self.push(name, version, StateKind::Full, rows, key_groups);
+        };
         let rows = with_column(rows, "$slot", Arc::new(UInt64Array::from(slots)))?;
-        self.push(name, version, StateKind::Delta { subtask: self.subtask }, rows, Some(key_groups))
+        self.push(name, version, StateKind::Delta { subtask: self.subtask }, rows, key_groups)
+    }
+
+    /// Puts small pieces of each table together.
+    pub(crate) fn gather(&mut self) -> Result<()> {
+        let pieces =
+            self.tables.extract_if(.., |it| !matches!(it.kind, StateKind::Tombstones { .. }));
+        let gathered = gather(pieces.map(|table| (OperatorId(0), table)).collect())?;
+        self.tables.extend(gathered.into_iter().map(|(_, table)| table));
+        Ok(())
     }
 
     fn push(

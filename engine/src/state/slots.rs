@@ -18,7 +18,7 @@ pub(crate) struct SlotSet(Vec<Range<u64>>);
 
 impl SlotSet {
     /// Adds slots that do not begin before the last ones did.
-    fn push(&mut self, slots: Range<u64>) {
+    pub(super) fn push(&mut self, slots: Range<u64>) {
         match self.0.last_mut() {
             _ if slots.is_empty() => {}
             Some(last) if slots.start <= last.end => last.end = last.end.max(slots.end),

@@ -6,6 +6,7 @@ use hashbrown::HashTable;
 
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::held::{Room, held_bytes};
+use crate::state::lists::Saved;
 use crate::views::compact;
 use crate::{Error, Result};
 
@@ -34,6 +35,8 @@ pub(in crate::operator) struct Table {
     /// Probes since rows were last indexed.
     scans: usize,
     batch_bytes: usize,
+    /// What checkpoints have of it, where it is one of their lists.
+    pub(in crate::operator) saved: Saved,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -75,6 +78,17 @@ impl Table {
             let count = rows.partition_point(|row| row - first < batch.num_rows() as u32);
             Some((batch, first, rows.split_off(..count)?))
         })
+    }
+
+    /// Returns the rows that a snapshot has to write, each batch with the number of its first.
+    pub(in crate::operator) fn take_unsaved(&mut self) -> Vec<(usize, RecordBatch)> {
+        let first = self.saved.take_unsaved(self.hashes.len()).start;
+        let rest = |(start, rows): (&u32, &RecordBatch)| {
+            let skipped = first.saturating_sub(*start as usize);
+            let left = rows.num_rows().checked_sub(skipped).filter(|left| *left > 0)?;
+            Some((*start as usize + skipped, rows.slice(skipped, left)))
+        };
+        self.starts.iter().zip(&self.batches).filter_map(rest).collect()
     }
 
     /// Returns the hashes of the rows of a batch.
