@@ -10,7 +10,7 @@ use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFuncti
 use datafusion::physical_expr::expressions::{Literal, lit};
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
 
-use super::window::Rows;
+use super::window::RowSelection;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::graph::AggregateCall;
 use crate::wording::aggregate_sql;
@@ -37,7 +37,7 @@ pub(super) struct Arguments {
 
 impl Arguments {
     /// Picks some rows.
-    pub(super) fn pick(&self, rows: &Rows) -> Result<Self> {
+    pub(super) fn pick(&self, rows: &RowSelection) -> Result<Self> {
         let values = self.values.iter().map(|value| rows.pick(value)).collect::<Result<_>>()?;
         let filter = match &self.filter {
             None => None,

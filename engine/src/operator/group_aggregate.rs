@@ -9,7 +9,7 @@ use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 
 use super::aggregate::{Aggregate, conform};
-use super::group_changes::{Before, Changes};
+use super::group_changes::{Changes, EmittedResults};
 use super::group_columns::{Column, column, integers, update_filtered};
 use super::group_status::Groups;
 use super::partial_groups::part;
@@ -52,7 +52,7 @@ pub(super) struct GroupAggregate {
     aggregates: Vec<Arc<Aggregate>>,
     columns: Vec<Box<dyn Column>>,
     groups: Groups,
-    before: Before,
+    before: EmittedResults,
     emit: Emit,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
     emits: bool,
@@ -104,7 +104,7 @@ impl GroupAggregate {
             counts: Counts::default(),
             schema: Arc::clone(&node.output),
             table: KeyedTable::new("groups", VERSION, GroupTable::new(&keys)?, ttl),
-            before: Before::new(columns.len()),
+            before: EmittedResults::new(columns.len()),
             aggregates,
             columns,
             groups: Groups::default(),

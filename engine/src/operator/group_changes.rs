@@ -9,7 +9,7 @@ use arrow::compute::{SortOptions, interleave, or};
 use crate::{Error, Result};
 
 /// The results of groups as they were emitted, of those that have changed since.
-pub(super) struct Before {
+pub(super) struct EmittedResults {
     ids: Vec<u32>,
     /// By aggregate, then in the order in which they were kept.
     columns: Vec<Vec<ArrayRef>>,
@@ -24,7 +24,7 @@ pub(super) struct Changes {
     pub(super) weights: Option<Vec<i8>>,
 }
 
-impl Before {
+impl EmittedResults {
     /// Starts without results of that many aggregates.
     pub(super) fn new(aggregates: usize) -> Self {
         Self { ids: Vec::new(), columns: vec![Vec::new(); aggregates], places: Vec::new() }
@@ -66,7 +66,7 @@ impl Before {
 
         // The present results are the piece behind those that are kept.
         let present = self.columns.first().map_or(0, Vec::len);
-        let mut rows = Rows::default();
+        let mut rows = ChangedGroups::default();
         let mut index = 0;
         for ((id, place), has_row) in ids.iter().zip(places).zip(has_row) {
             if !has_row {
@@ -120,13 +120,13 @@ impl Before {
 
 /// Rows to gather: the group of each, where its results are, and its weight.
 #[derive(Default)]
-struct Rows {
+struct ChangedGroups {
     ids: Vec<u32>,
     sources: Vec<(usize, usize)>,
     weights: Vec<i8>,
 }
 
-impl Rows {
+impl ChangedGroups {
     fn push(&mut self, id: u32, source: (usize, usize), weight: i8) {
         self.ids.push(id);
         self.sources.push(source);

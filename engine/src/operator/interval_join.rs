@@ -9,7 +9,7 @@ use arrow::compute::take_record_batch;
 
 use super::join::cursor::Cursor;
 use super::join::keys::{
-    SharedUnit, TimeColumn, divide, hash_keys, time_columns, without_late, without_nulls,
+    SharedUnit, TimeColumn, hash_keys, split_by_mask, time_columns, without_late, without_nulls,
 };
 use super::join::pairs::Pairs;
 use super::join::shape::{JoinShape, Marked, Role};
@@ -45,7 +45,7 @@ pub(super) struct IntervalJoin {
     /// where the first is behind the last.
     reach: [(i64, i64); 2],
     slice: i64,
-    sides: [BTreeMap<i64, Slice>; 2],
+    sides: [BTreeMap<i64, SliceRows>; 2],
     passed: Passed,
     late_rows: u64,
     writers: [SideWriter; 2],
@@ -67,7 +67,7 @@ struct Probing {
 
 /// Rows of one side whose times fall into one slice.
 #[derive(Debug, Default)]
-struct Slice {
+struct SliceRows {
     table: Table,
     /// The time of each row.
     times: Vec<i64>,
@@ -132,7 +132,8 @@ impl IntervalJoin {
         self.late_rows += late;
         let columns = self.keys[side].iter().copied().chain([self.times[side].column()]);
         if let Some(valid) = without_nulls(&rows, columns) {
-            let (valid, alone) = divide(&rows, &BooleanArray::new(valid.into_inner(), None))?;
+            let (valid, alone) =
+                split_by_mask(&rows, &BooleanArray::new(valid.into_inner(), None))?;
             if self.shape.roles[side].emits_unmatched() {
                 out.push(Batch::insert(self.shape.alone(side, &alone)?))?;
             }
@@ -251,7 +252,7 @@ impl IntervalJoin {
             if slice.get().last.is_some_and(|last| last.saturating_add(to) > now) {
                 break;
             }
-            let Slice { table, marks, .. } = slice.remove();
+            let SliceRows { table, marks, .. } = slice.remove();
             self.shape.settle_table(side, &table, &marks, out)?;
         }
         Ok(())
@@ -291,7 +292,7 @@ impl Arrived {
     }
 }
 
-impl Slice {
+impl SliceRows {
     /// Returns the rows and their marks. All are written anew where a saved one has found its first partner.
     fn for_snapshot(&mut self) -> (&mut Table, &[bool]) {
         if !self.marks.starts_with(&self.saved_marks) {
@@ -394,7 +395,7 @@ impl Operator for IntervalJoin {
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         for side in 0..2 {
-            let tables = self.sides[side].values_mut().map(Slice::for_snapshot).collect();
+            let tables = self.sides[side].values_mut().map(SliceRows::for_snapshot).collect();
             self.writers[side].write(tables, &self.keys[side], writer)?;
         }
         self.passed.write(writer)
@@ -415,7 +416,7 @@ impl Operator for IntervalJoin {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.sides.iter().flat_map(BTreeMap::values).map(Slice::memory_bytes).sum()
+        self.sides.iter().flat_map(BTreeMap::values).map(SliceRows::memory_bytes).sum()
     }
 
     fn counts(&self) -> Counts {

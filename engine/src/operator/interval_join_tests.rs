@@ -230,7 +230,7 @@ fn deal_out(rows: &RecordBatch, parallelism: usize, keyless: bool) -> Vec<(usize
         .map(|number| {
             let mask: BooleanArray =
                 hashes.iter().map(|hash| Some(subtask(hash) == number)).collect();
-            (number, divide(rows, &mask).unwrap().0)
+            (number, split_by_mask(rows, &mask).unwrap().0)
         })
         .collect()
 }

@@ -10,7 +10,7 @@ use datafusion::functions_aggregate::count::count_udaf;
 
 use super::aggregate::conform;
 use super::partial_groups::Grouping;
-use super::window::{Rows, Span, divide_batch};
+use super::window::{RowSelection, Span, divide_batch};
 use super::window_aggregate::insertions;
 use super::window_slices::Slices;
 use super::{Operator, Output};
@@ -96,7 +96,7 @@ impl<'a> LocalRows<'a> {
     }
 
     /// Adds up the numbers of rows of some groups.
-    pub(super) fn count(&self, groups: &Rows) -> Result<u64> {
+    pub(super) fn count(&self, groups: &RowSelection) -> Result<u64> {
         let counts = groups.pick(self.counts)?;
         let rows = counts.as_primitive_opt::<Int64Type>().and_then(sum);
         Ok(rows.unwrap_or(0).unsigned_abs())

@@ -8,7 +8,7 @@ use arrow::compute::take;
 use datafusion::common::JoinType;
 
 use super::join::cursor::Cursor;
-use super::join::keys::{divide, hash_keys, without_nulls};
+use super::join::keys::{hash_keys, split_by_mask, without_nulls};
 use super::join::pairs::Pairs;
 use super::join::shape::JoinShape;
 use super::join::table::Table;
@@ -86,7 +86,7 @@ impl LookupJoin {
         let Some(valid) = without_nulls(rows, self.keys[TABLE].iter().copied()) else {
             return self.table.push(rows, &hash_keys(rows, &self.keys[TABLE])?);
         };
-        let (rows, _) = divide(rows, &BooleanArray::new(valid.into_inner(), None))?;
+        let (rows, _) = split_by_mask(rows, &BooleanArray::new(valid.into_inner(), None))?;
         let hashes = hash_keys(&rows, &self.keys[TABLE])?;
         self.table.push(&rows, &hashes)
     }

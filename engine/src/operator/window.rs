@@ -147,14 +147,14 @@ pub(super) fn window_columns(windows: &[Span]) -> [ArrayRef; 3] {
 
 /// Some rows of a batch.
 #[derive(Debug, PartialEq)]
-pub(super) enum Rows {
+pub(super) enum RowSelection {
     /// Rows that lie side by side.
     Range(Range<usize>),
     /// Scattered rows, in their order.
     Indices(UInt32Array),
 }
 
-impl Rows {
+impl RowSelection {
     /// Returns no rows.
     pub(super) fn none() -> Self {
         Self::Range(0..0)
@@ -203,10 +203,10 @@ impl Rows {
 
 /// Divides `rows` rows by their span, and counts those that have none. `span_of` gets the row and
 /// the span of the row before it, which is mostly its own as well.
-pub(super) fn divide(
+pub(super) fn divide_by_span(
     rows: usize,
     span_of: impl Fn(usize, Option<Span>) -> Option<Span>,
-) -> (Vec<(Span, Rows)>, usize) {
+) -> (Vec<(Span, RowSelection)>, usize) {
     let mut runs: BTreeMap<Span, Vec<Range<usize>>> = BTreeMap::new();
     let mut without = 0;
     let mut first = 0;
@@ -225,25 +225,28 @@ pub(super) fn divide(
     (runs.into_iter().map(|(span, runs)| (span, gather(runs))).collect(), without)
 }
 
-fn gather(mut runs: Vec<Range<usize>>) -> Rows {
+fn gather(mut runs: Vec<Range<usize>>) -> RowSelection {
     match runs.pop() {
-        Some(run) if runs.is_empty() => Rows::Range(run),
-        last => Rows::Indices(
+        Some(run) if runs.is_empty() => RowSelection::Range(run),
+        last => RowSelection::Indices(
             runs.into_iter().chain(last).flatten().map(|row| row as u32).collect::<Vec<_>>().into(),
         ),
     }
 }
 
 /// Divides rows by the slice of their time. Rows without a time have none.
-fn divide_by_time(window: Window, times: &TimestampMillisecondArray) -> (Vec<(Span, Rows)>, usize) {
+fn divide_by_time(
+    window: Window,
+    times: &TimestampMillisecondArray,
+) -> (Vec<(Span, RowSelection)>, usize) {
     let slice = |row: usize, before: Option<Span>| {
         let time = times.value(row);
         before.filter(|slice| slice.contains(time)).unwrap_or_else(|| window.slice(time))
     };
     if times.null_count() == 0 {
-        divide(times.len(), |row, before| Some(slice(row, before)))
+        divide_by_span(times.len(), |row, before| Some(slice(row, before)))
     } else {
-        divide(times.len(), |row, before| times.is_valid(row).then(|| slice(row, before)))
+        divide_by_span(times.len(), |row, before| times.is_valid(row).then(|| slice(row, before)))
     }
 }
 
@@ -251,8 +254,8 @@ fn divide_by_time(window: Window, times: &TimestampMillisecondArray) -> (Vec<(Sp
 pub(super) fn divide_by_window(
     starts: &TimestampMillisecondArray,
     ends: &TimestampMillisecondArray,
-) -> (Vec<(Span, Rows)>, usize) {
-    divide(starts.len(), |row, _| {
+) -> (Vec<(Span, RowSelection)>, usize) {
+    divide_by_span(starts.len(), |row, _| {
         let carried = starts.is_valid(row) && ends.is_valid(row);
         carried.then(|| Span { end: ends.value(row), start: starts.value(row) })
     })
@@ -264,13 +267,13 @@ pub(super) fn divide_batch(
     window: WindowSpec,
     batch: &Batch,
     now: TimestampMs,
-) -> Result<(Vec<(Span, Rows)>, usize)> {
+) -> Result<(Vec<(Span, RowSelection)>, usize)> {
     match window {
         WindowSpec::EventTime { window, time } => {
             Ok(divide_by_time(window, &milliseconds(batch.column(time))?))
         }
         WindowSpec::ProcessingTime { window } => {
-            Ok((vec![(window.slice(now), Rows::Range(0..batch.num_rows()))], 0))
+            Ok((vec![(window.slice(now), RowSelection::Range(0..batch.num_rows()))], 0))
         }
         WindowSpec::Attached { start, end } => Ok(divide_by_window(
             &milliseconds(batch.column(start))?,
@@ -342,12 +345,16 @@ mod tests {
             TimestampMillisecondArray::from(vec![Some(1), Some(2), Some(11), None, Some(25)]);
         let (spans, without) = divide_by_time(tumble, &times);
         let rows: Vec<_> = spans.into_iter().map(|(span, rows)| (span.start, rows)).collect();
-        let expected = [(0, Rows::Range(0..2)), (10, Rows::Range(2..3)), (20, Rows::Range(4..5))];
+        let expected = [
+            (0, RowSelection::Range(0..2)),
+            (10, RowSelection::Range(2..3)),
+            (20, RowSelection::Range(4..5)),
+        ];
         assert_eq!(rows, expected);
         assert_eq!(without, 1);
 
         let times = TimestampMillisecondArray::from(vec![1, 11, 2]);
         let (spans, _) = divide_by_time(tumble, &times);
-        assert_eq!(spans[0].1, Rows::Indices(vec![0, 2].into()));
+        assert_eq!(spans[0].1, RowSelection::Indices(vec![0, 2].into()));
     }
 }

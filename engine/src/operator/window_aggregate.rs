@@ -10,7 +10,9 @@ use super::aggregate::conform;
 use super::local_window_aggregate::LocalRows;
 use super::partial_groups::Grouping;
 use super::passed::Passed;
-use super::window::{Rows, Span, divide_batch, divide_by_window, milliseconds, window_columns};
+use super::window::{
+    RowSelection, Span, divide_batch, divide_by_window, milliseconds, window_columns,
+};
 use super::window_clock::WindowClock;
 use super::window_slices::Slices;
 use super::{Operator, OperatorContext, Output};
@@ -130,12 +132,17 @@ impl WindowAggregate {
 
     /// Divides rows of a slice into those that it takes, for which it is prepared, and those that
     /// are late, for which all its windows have fired.
-    fn divide_late(&mut self, slice: Span, rows: Rows, keys: &[ArrayRef]) -> Result<[Rows; 2]> {
+    fn divide_late(
+        &mut self,
+        slice: Span,
+        rows: RowSelection,
+        keys: &[ArrayRef],
+    ) -> Result<[RowSelection; 2]> {
         let last = self.last_window(slice).time();
         let [on_time, late] = if last > self.passed.for_some() {
-            [rows, Rows::none()]
+            [rows, RowSelection::none()]
         } else if last <= self.passed.for_all() {
-            [Rows::none(), rows]
+            [RowSelection::none(), rows]
         } else {
             let picked = keys.iter().map(|key| rows.pick(key)).collect::<Result<Vec<_>>>()?;
             let has_fired = self.have_fired(last, &picked, rows.len())?;
@@ -223,7 +230,7 @@ impl WindowAggregate {
         }
         let keys = &columns[..self.slices.grouping().num_keys()];
         let has_fired = self.have_fired(window.time(), keys, groups)?;
-        let [unfired, _] = Rows::Range(0..groups).divide(&has_fired);
+        let [unfired, _] = RowSelection::Range(0..groups).divide(&has_fired);
         let columns = columns.iter().map(|column| unfired.pick(column)).collect::<Result<_>>()?;
         Ok((columns, unfired.len()))
     }

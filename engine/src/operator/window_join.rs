@@ -7,7 +7,7 @@ use arrow::compute::take_record_batch;
 
 use super::join::cursor::Cursor;
 use super::join::keys::{
-    SharedUnit, TimeColumn, divide, hash_keys, time_columns, without_late, without_nulls,
+    SharedUnit, TimeColumn, hash_keys, split_by_mask, time_columns, without_late, without_nulls,
 };
 use super::join::pairs::Pairs;
 use super::join::shape::{JoinShape, Marked};
@@ -183,7 +183,7 @@ impl Operator for WindowJoin {
         };
         // A null equals nothing: these rows have no partner and need not wait.
         let valid = BooleanArray::new(valid.into_inner(), None);
-        let (rows, alone) = divide(&rows, &valid)?;
+        let (rows, alone) = split_by_mask(&rows, &valid)?;
         if self.shape.roles[port].emits_unmatched() {
             out.push(Batch::insert(self.shape.alone(port, &alone)?))?;
         }

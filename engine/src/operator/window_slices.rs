@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, Int64Type};
 
 use super::aggregate::Arguments;
 use super::partial_groups::{Grouping, PartialGroups, part};
-use super::window::{Rows, Span, divide};
+use super::window::{RowSelection, Span, divide_by_span};
 use crate::state::lists::{Lists, Saved};
 
 use crate::hash::{hash_columns, key_group};
@@ -26,7 +26,7 @@ const PARTS_MAX: usize = 16;
 
 /// The groups of one slice: parts that were sealed, oldest first, and the one that takes rows.
 #[derive(Default)]
-struct Slice {
+struct SliceGroups {
     parts: Vec<RecordBatch>,
     /// What the parts hold: they are measured as they come, not at each batch.
     parts_bytes: usize,
@@ -35,7 +35,7 @@ struct Slice {
     held_bytes: usize,
 }
 
-impl Slice {
+impl SliceGroups {
     fn open(&mut self, grouping: &Grouping) -> Result<&mut PartialGroups> {
         match &mut self.open {
             Some(groups) => Ok(groups),
@@ -94,7 +94,7 @@ fn merge_into<P: Borrow<RecordBatch>>(
 /// unless it is the last time that they are read.
 pub(super) struct Slices {
     grouping: Grouping,
-    by_span: BTreeMap<Span, Slice>,
+    by_span: BTreeMap<Span, SliceGroups>,
     lists: Lists,
     held_bytes: usize,
     fired_bytes: usize,
@@ -121,7 +121,7 @@ impl Slices {
     pub(super) fn update(
         &mut self,
         span: Span,
-        rows: &Rows,
+        rows: &RowSelection,
         keys: &[ArrayRef],
         arguments: &[Arguments],
     ) -> Result<()> {
@@ -134,7 +134,12 @@ impl Slices {
     }
 
     /// Adds rows of sealed groups, keys and states, to a slice.
-    pub(super) fn merge(&mut self, span: Span, rows: &Rows, part: &[ArrayRef]) -> Result<()> {
+    pub(super) fn merge(
+        &mut self,
+        span: Span,
+        rows: &RowSelection,
+        part: &[ArrayRef],
+    ) -> Result<()> {
         let part = part.iter().map(|column| rows.pick(column)).collect::<Result<Vec<_>>>()?;
         self.change(span, |slice, grouping| {
             slice.open(grouping)?.merge(grouping, rows.len(), &part)
@@ -152,7 +157,7 @@ impl Slices {
     fn change(
         &mut self,
         span: Span,
-        change: impl FnOnce(&mut Slice, &Grouping) -> Result<()>,
+        change: impl FnOnce(&mut SliceGroups, &Grouping) -> Result<()>,
     ) -> Result<()> {
         let slice = self.by_span.entry(span).or_default();
         change(slice, &self.grouping)?;
@@ -160,7 +165,7 @@ impl Slices {
         Ok(())
     }
 
-    fn remove_one(&mut self, span: Span) -> Option<Slice> {
+    fn remove_one(&mut self, span: Span) -> Option<SliceGroups> {
         let slice = self.by_span.remove(&span)?;
         self.held_bytes -= slice.held_bytes;
         Some(slice)
@@ -201,7 +206,7 @@ impl Slices {
     }
 
     fn take_groups(&mut self, spans: &[Span]) -> Result<PartialGroups> {
-        let mut taken: Vec<Slice> =
+        let mut taken: Vec<SliceGroups> =
             spans.iter().filter_map(|span| self.remove_one(*span)).collect();
         // What the first slice has open takes in the rest: it holds the most where windows cumulate. Parts
         // of a slice came before what it has open, which matters to FIRST_VALUE.
@@ -221,7 +226,7 @@ impl Slices {
     /// of rows.
     pub(super) fn read(&mut self, spans: &[Span]) -> Result<(Vec<ArrayRef>, usize)> {
         for span in spans {
-            self.change(*span, Slice::seal)?;
+            self.change(*span, SliceGroups::seal)?;
         }
         let parts = spans.iter().filter_map(|span| self.by_span.get(span));
         let merged = merge(&self.grouping, parts.flat_map(|slice| &slice.parts))?;
@@ -268,9 +273,9 @@ impl Slices {
         key_group_count: u16,
     ) -> Result<()> {
         let spans: Vec<Span> = self.by_span.keys().copied().collect();
-        spans.into_iter().try_for_each(|span| self.change(span, Slice::seal))?;
+        spans.into_iter().try_for_each(|span| self.change(span, SliceGroups::seal))?;
         self.lists.begin(self.by_span.values_mut().map(|slice| &mut slice.saved), writer)?;
-        for (span, Slice { parts, saved, .. }) in &mut self.by_span {
+        for (span, SliceGroups { parts, saved, .. }) in &mut self.by_span {
             for part in &parts[saved.take_unsaved(parts.len())] {
                 let groups = key_groups(part, self.grouping.num_keys(), key_group_count)?;
                 self.lists.write(*saved, with_span(*span, part)?, Some(groups), writer)?;
@@ -284,7 +289,7 @@ impl Slices {
         let mut restored = Vec::new();
         for rows in state.keyed("slices", VERSION)? {
             let (starts, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
-            let (spans, _) = divide(rows.num_rows(), |row, _| {
+            let (spans, _) = divide_by_span(rows.num_rows(), |row, _| {
                 Some(Span { end: ends.value(row), start: starts.value(row) })
             });
             for (span, picked) in spans {

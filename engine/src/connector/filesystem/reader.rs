@@ -163,13 +163,13 @@ impl OpenFile {
 /// Reads a file, or a piece of it.
 pub(super) struct FileReader {
     parts: Arc<FileParts>,
-    rows: Rows,
+    rows: FormatReader,
     position: Position,
     skipped_rows: u64,
     remaining: u64,
 }
 
-enum Rows {
+enum FormatReader {
     Text(Box<TextRows>),
     Parquet(Box<ParquetRows>),
 }
@@ -178,9 +178,11 @@ impl FileReader {
     /// Reads from a position up to its end, and at most `limit` rows.
     pub(super) fn new(file: OpenFile, position: Position, limit: Option<u64>) -> Result<Self> {
         let rows = match file.rows {
-            Opened::Text(layout, content) => Rows::Text(Box::new(TextRows::new(layout, content)?)),
+            Opened::Text(layout, content) => {
+                FormatReader::Text(Box::new(TextRows::new(layout, content)?))
+            }
             Opened::Parquet(file) => {
-                Rows::Parquet(Box::new(file.rows(position.row..position.end())?))
+                FormatReader::Parquet(Box::new(file.rows(position.row..position.end())?))
             }
         };
         let remaining = limit.unwrap_or(u64::MAX);
@@ -189,13 +191,13 @@ impl FileReader {
 
     async fn next(&mut self) -> Result<Option<RecordBatch>> {
         match &mut self.rows {
-            Rows::Parquet(rows) => {
+            FormatReader::Parquet(rows) => {
                 let found = rows.read().await?;
                 self.position.row = rows.next_row();
                 self.position.ended = rows.ended();
                 Ok(found)
             }
-            Rows::Text(rows) => {
+            FormatReader::Text(rows) => {
                 let Some(decoded) = rows.read().await? else { return Ok(None) };
                 rows.locate(&mut self.position);
                 self.parts.sort_out(&decoded.malformed)?;
@@ -233,8 +235,8 @@ impl SplitReader for FileReader {
 
     fn memory_bytes(&self) -> usize {
         match &self.rows {
-            Rows::Parquet(rows) => rows.memory_bytes(),
-            Rows::Text(rows) => rows.memory_bytes(),
+            FormatReader::Parquet(rows) => rows.memory_bytes(),
+            FormatReader::Text(rows) => rows.memory_bytes(),
         }
     }
 }

@@ -3,15 +3,15 @@
 //! Unlike DataFusion's accumulators these can be read without being consumed, take rows back,
 //! and free single groups.
 
+mod accumulated;
 mod count;
 mod distinct;
 mod edge;
 mod exact;
-mod extreme;
 mod framed;
+mod min_max;
 mod moments;
 mod ordered;
-mod other;
 mod recomputed;
 mod sum;
 mod values;
@@ -32,14 +32,14 @@ use crate::function::aggregate_name;
 use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use crate::state::pages::Pages;
 use crate::{Error, Result};
+use accumulated::Accumulated;
 use count::Count;
 use distinct::Distinct;
 use edge::Edge;
-use extreme::Extreme;
 use framed::Framed;
+use min_max::MinMax;
 use moments::{Moments, Statistic};
 use ordered::Ordered;
-use other::Other;
 use recomputed::Recomputed;
 use values::{Natives, RowValues, Values};
 pub(super) use window_distinct::WindowDistinct;
@@ -132,7 +132,7 @@ pub(super) fn column(
         (_, Some(column)) => Ok(column),
         ("min" | "max", None) => {
             let better = if name == "min" { Ordering::Less } else { Ordering::Greater };
-            let shape = if append_only { Shape::Extreme(better) } else { Shape::Ordered(better) };
+            let shape = if append_only { Shape::MinMax(better) } else { Shape::Ordered(better) };
             make(&kinds, shape)
         }
         ("bool_and", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Less)),
@@ -140,7 +140,7 @@ pub(super) fn column(
         ("first_value" | "last_value", None) if append_only && call.order_by.is_empty() => {
             make(&kinds, Shape::Edge { last: name == "last_value", nulls: !call.ignore_nulls })
         }
-        _ if append_only => Ok(Box::new(Other::new(Arc::clone(aggregate)))),
+        _ if append_only => Ok(Box::new(Accumulated::new(Arc::clone(aggregate)))),
         _ => Ok(Box::new(Recomputed::new(call, input)?)),
     }
 }
@@ -161,7 +161,7 @@ pub(super) fn framed(
 /// What is kept of the values that an aggregate sees.
 enum Shape {
     /// The least or greatest.
-    Extreme(Ordering),
+    MinMax(Ordering),
     /// All, with their counts, for the least or greatest.
     Ordered(Ordering),
     /// The first or last.
@@ -175,7 +175,7 @@ enum Shape {
 fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
     fn with<V: Values>(values: V, shape: Shape) -> Box<dyn Column> {
         match shape {
-            Shape::Extreme(better) => Box::new(Extreme::new(values, better)),
+            Shape::MinMax(better) => Box::new(MinMax::new(values, better)),
             Shape::Ordered(better) => Box::new(Ordered::new(values, better)),
             Shape::Edge { last, nulls } => Box::new(Edge::new(values, last, nulls)),
             Shape::Distinct(column) => Box::new(Distinct::new(values, column)),

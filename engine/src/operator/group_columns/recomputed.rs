@@ -10,7 +10,7 @@ use datafusion::scalar::ScalarValue;
 use super::super::aggregate::Aggregate;
 use super::ordered::Ordered;
 use super::values::{RowValues, fields};
-use super::{Column, other};
+use super::{Column, accumulated};
 use crate::graph::AggregateCall;
 use crate::{Error, Result};
 
@@ -61,7 +61,7 @@ impl Column for Recomputed {
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
         let results = ids.iter().map(|id| self.compute(*id)).collect::<Result<_>>()?;
-        other::column(results, || {
+        accumulated::column(results, || {
             ScalarValue::try_from(&self.result).map_err(|error| self.aggregate.failed(error))
         })
     }

@@ -35,7 +35,7 @@ pub(in crate::operator) fn without_nulls(
 }
 
 /// Divides rows into those for which the mask is true and the others.
-pub(in crate::operator) fn divide(
+pub(in crate::operator) fn split_by_mask(
     rows: &RecordBatch,
     mask: &BooleanArray,
 ) -> Result<(RecordBatch, RecordBatch)> {

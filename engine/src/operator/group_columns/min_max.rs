@@ -11,7 +11,7 @@ use crate::state::pages::Pages;
 use crate::{Error, Result};
 
 /// Keeps the least or greatest value.
-pub(super) struct Extreme<V: Values> {
+pub(super) struct MinMax<V: Values> {
     values: V,
     best: Pages<Option<V::Owned>>,
     /// How a value compares with the best one that takes its place.
@@ -19,7 +19,7 @@ pub(super) struct Extreme<V: Values> {
     heap_bytes: usize,
 }
 
-impl<V: Values> Extreme<V> {
+impl<V: Values> MinMax<V> {
     /// Keeps the value that is `better` than all others.
     pub(super) fn new(values: V, better: Ordering) -> Self {
         Self { values, best: Pages::default(), better, heap_bytes: 0 }
@@ -30,7 +30,7 @@ impl<V: Values> Extreme<V> {
     }
 }
 
-impl<V: Values> Column for Extreme<V> {
+impl<V: Values> Column for MinMax<V> {
     fn grow(&mut self, groups: usize) {
         self.best.grow(groups, || None);
     }

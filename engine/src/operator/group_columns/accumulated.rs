@@ -16,7 +16,7 @@ use crate::{Error, Result};
 const ACCUMULATOR_BYTES: usize = 64;
 
 /// An accumulator for each group that has one.
-pub(super) struct Other {
+pub(super) struct Accumulated {
     aggregate: Arc<Aggregate>,
     groups: Pages<Option<Group>>,
     held_bytes: usize,
@@ -50,7 +50,7 @@ impl Group {
     }
 }
 
-impl Other {
+impl Accumulated {
     /// Starts without groups.
     pub(super) fn new(aggregate: Arc<Aggregate>) -> Self {
         Self { aggregate, groups: Pages::default(), held_bytes: 0 }
@@ -89,7 +89,7 @@ impl Other {
     }
 }
 
-impl Column for Other {
+impl Column for Accumulated {
     fn grow(&mut self, groups: usize) {
         self.groups.grow(groups, || None);
     }
