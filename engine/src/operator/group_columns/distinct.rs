@@ -10,14 +10,25 @@ use hashbrown::hash_table::Entry;
 
 use super::values::Values;
 use super::{Column, lists, unlist};
+use crate::graph::ChangelogMode;
 use crate::state::pages::Pages;
 use crate::state::parted_table::PartedTable;
 use crate::{Error, Result};
+
+/// Places for recent values. They are made once the table is that many times as large.
+const RECENT_VALUES: usize = 4096;
+const RECENT_SHARE: usize = 4;
+
+/// A group and one of its values.
+type Recent<T> = Option<(u32, T)>;
 
 /// Counts each group's values, and hands a value on when it appears and when it disappears.
 pub(super) struct Distinct<V: Values> {
     values: V,
     counts: Counts<V>,
+    /// Values that were seen lately, each at the one place of its hash. Where none is taken back it makes no difference
+    /// how often one came, and these are in the processor's cache, unlike the table of all.
+    recent: Option<Vec<Recent<V::Owned>>>,
     inner: Box<dyn Column>,
 }
 
@@ -98,14 +109,16 @@ impl<T: Hash + ?Sized> Hash for Keyed<'_, T> {
 
 impl<V: Values> Distinct<V> {
     /// Hands distinct values on to `inner`.
-    pub(super) fn new(values: V, inner: Box<dyn Column>) -> Self {
+    pub(super) fn new(values: V, inner: Box<dyn Column>, mode: ChangelogMode) -> Self {
         let counts = Counts {
             entries: PartedTable::default(),
             hasher: DefaultHashBuilder::default(),
             of_group: Pages::default(),
             heap_bytes: 0,
         };
-        Self { values, counts, inner }
+        let is_cheap = !std::mem::needs_drop::<V::Owned>();
+        let recent = (mode == ChangelogMode::AppendOnly && is_cheap).then(Vec::new);
+        Self { values, counts, recent, inner }
     }
 }
 
@@ -118,9 +131,26 @@ impl<V: Values> Column for Distinct<V> {
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
         let (mut rows, mut groups, mut changes) = (Vec::new(), Vec::new(), Vec::new());
         let counts = &mut self.counts;
+        let is_large = counts.entries.memory_bytes()
+            > RECENT_SHARE * RECENT_VALUES * size_of::<Recent<V::Owned>>();
+        let mut recent = self.recent.as_mut().filter(|_| is_large);
+        if let Some(recent) = &mut recent {
+            recent.resize_with(RECENT_VALUES, || None);
+        }
         self.values.each(args, |row, value| {
             let weight = weights.map_or(1, |weights| weights[row]);
             let Some(value) = value.filter(|_| weight != 0) else { return };
+            if let Some(recent) = &mut recent {
+                let place = &mut recent
+                    [counts.hasher.hash_one((ids[row], Keyed(value))) as usize % RECENT_VALUES];
+                if place
+                    .as_ref()
+                    .is_some_and(|(id, seen)| *id == ids[row] && seen.borrow() == value)
+                {
+                    return;
+                }
+                *place = Some((ids[row], value.into()));
+            }
             let (before, after) = counts.add(ids[row], value, i64::from(weight));
             if (before > 0) != (after > 0) {
                 rows.push(row as u32);
@@ -145,6 +175,7 @@ impl<V: Values> Column for Distinct<V> {
     }
 
     fn free(&mut self, ids: &[u32]) {
+        self.recent.iter_mut().for_each(Vec::clear);
         self.counts.free(ids);
         self.inner.free(ids);
     }
@@ -200,6 +231,36 @@ impl<V: Values> Column for Distinct<V> {
         self.counts.entries.memory_bytes()
             + self.counts.of_group.memory_bytes()
             + self.counts.heap_bytes
+            + self.recent.as_deref().map_or(0, size_of_val)
             + self.inner.memory_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::Int64Array;
+    use arrow::datatypes::{DataType, Int64Type};
+
+    use super::super::values::Natives;
+    use super::super::{Count, integers};
+    use super::*;
+
+    #[test]
+    fn values_that_were_seen_lately_count_for_another_group_and_for_one_that_was_freed() {
+        let values = Natives::<Int64Type>::new(&DataType::Int64);
+        let mut column =
+            Distinct::new(values, Box::new(Count::default()), ChangelogMode::AppendOnly);
+        column.grow(2);
+        let count = |column: &mut Distinct<_>, id, values: i64| {
+            let args = [Arc::new(Int64Array::from_iter_values(0..values)) as ArrayRef];
+            column.update(&vec![id; values as usize], &args, None).unwrap();
+            integers(&column.read(&[id]).unwrap()).unwrap().value(0)
+        };
+        assert_eq!([50_000, 100].map(|values| count(&mut column, 0, values)), [50_000; 2]);
+        assert_eq!([100, 101].map(|values| count(&mut column, 1, values)), [100, 101]);
+        column.free(&[1]);
+        assert_eq!(count(&mut column, 1, 100), 100);
     }
 }

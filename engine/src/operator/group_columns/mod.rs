@@ -128,7 +128,7 @@ pub(super) fn column(
         _ => None,
     };
     match (name, summed) {
-        (_, Some(column)) if call.distinct => make(&kinds, Shape::Distinct(column)),
+        (_, Some(column)) if call.distinct => make(&kinds, Shape::Distinct(column, mode)),
         (_, Some(column)) => Ok(column),
         ("min" | "max", None) => {
             let better = if name == "min" { Ordering::Less } else { Ordering::Greater };
@@ -167,7 +167,7 @@ enum Shape {
     /// The first or last.
     Edge { last: bool, nulls: bool },
     /// All, with their counts; the column gets each value once.
-    Distinct(Box<dyn Column>),
+    Distinct(Box<dyn Column>, ChangelogMode),
     /// Those that will enter or leave a frame.
     Framed(Option<Fields>, RunningFrame, Box<dyn Column>),
 }
@@ -178,7 +178,7 @@ fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
             Shape::MinMax(better) => Box::new(MinMax::new(values, better)),
             Shape::Ordered(better) => Box::new(Ordered::new(values, better)),
             Shape::Edge { last, nulls } => Box::new(Edge::new(values, last, nulls)),
-            Shape::Distinct(column) => Box::new(Distinct::new(values, column)),
+            Shape::Distinct(column, mode) => Box::new(Distinct::new(values, column, mode)),
             Shape::Framed(fields, frame, column) => {
                 Box::new(Framed::new(values, fields, frame, column))
             }
