@@ -216,6 +216,7 @@ fn joins() -> [OperatorSpec; 4] {
             filter: Some(Arc::clone(&filter)),
             inputs: [ChangelogMode::AppendOnly, ChangelogMode::Retract],
             ttl: [None; 2],
+            horizon: None,
         }),
         OperatorSpec::LookupJoin(LookupJoinSpec {
             join_type: JoinType::Left,

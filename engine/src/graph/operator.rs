@@ -26,7 +26,7 @@ use std::ops::Deref;
 use arrow::datatypes::SchemaRef;
 
 pub use self::changelog_encode::ChangelogEncodeSpec;
-pub use self::changelog_join::ChangelogJoinSpec;
+pub use self::changelog_join::{ChangelogJoinSpec, Horizon};
 pub use self::filter::FilterSpec;
 pub use self::final_window_aggregate::FinalWindowAggregateSpec;
 pub use self::group_aggregate::GroupAggregateSpec;

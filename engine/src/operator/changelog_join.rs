@@ -4,6 +4,7 @@ use arrow::array::{BooleanArray, Int8Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 
 use super::join::cursor::Cursor;
+use super::join::horizon::Expiry;
 use super::join::kept::{Arrived, Kept, KeptRows};
 use super::join::kept_state::Side;
 use super::join::keys::{hash_keys, without_nulls};
@@ -35,6 +36,7 @@ pub(super) struct ChangelogJoin {
     has_ended: [bool; 2],
     key_groups: u16,
     probing: Option<Probing>,
+    expiry: Option<Expiry>,
 }
 
 /// A batch that is being joined.
@@ -72,13 +74,12 @@ impl ChangelogJoin {
                 context.ttl_of(spec.ttl[side]),
             )
         };
+        let keys = <[_; 2]>::from(spec.on.iter().copied().unzip::<_, _, Vec<_>, Vec<_>>());
         Ok(Self {
             sides: [kept(0)?, kept(1)?],
             shape,
-            keys: [
-                spec.on.iter().map(|(left, _)| *left).collect(),
-                spec.on.iter().map(|(_, right)| *right).collect(),
-            ],
+            expiry: spec.horizon.map(|horizon| Expiry::new(horizon, &keys, context)),
+            keys,
             equal_nulls: spec.equal_nulls,
             has_ended: [false; 2],
             key_groups: context.key_group_count,
@@ -88,9 +89,12 @@ impl ChangelogJoin {
 
     /// Divides a batch into rows that may have partners and those that a null keeps from it, as they
     /// come out.
-    fn admit(&self, side: usize, batch: Batch) -> Result<(Arrived, Option<Batch>)> {
+    fn admit(&mut self, side: usize, batch: Batch) -> Result<(Arrived, Option<Batch>)> {
         let mut alone = None;
-        let mut batch = batch;
+        let mut batch = match &mut self.expiry {
+            Some(expiry) => expiry.admit(side, batch)?,
+            None => batch,
+        };
         let keys = self.keys[side].iter().copied().filter(|_| !self.equal_nulls);
         if let Some(valid) = without_nulls(batch.rows(), keys) {
             if self.shape.roles[side].emits_unmatched() {
@@ -330,6 +334,7 @@ impl Operator for ChangelogJoin {
 
     /// A row may meet one of any age.
     fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
+        self.expiry.iter_mut().try_for_each(|it| it.advance(watermark, &mut self.sides))?;
         Ok(if watermark == Watermark::MAX { watermark } else { Watermark::MIN })
     }
 
@@ -389,11 +394,13 @@ impl Operator for ChangelogJoin {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.expiry.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
         let write = if self.has_ended == [true; 2] { Kept::write_nothing } else { Kept::write };
         self.kept().try_for_each(|(kept, side)| write(kept, side, writer))
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.expiry.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
         self.kept().try_for_each(|(kept, side)| kept.read(side, state))
     }
 
@@ -403,7 +410,8 @@ impl Operator for ChangelogJoin {
 
     fn counts(&self) -> Counts {
         let expired_retractions = self.sides.iter().map(Kept::expired_retractions).sum();
-        Counts { expired_retractions, ..Counts::default() }
+        let late_rows = self.expiry.as_ref().map_or(0, |it| it.lateness.counts.late_rows);
+        Counts { late_rows, expired_retractions, ..Counts::default() }
     }
 }
 

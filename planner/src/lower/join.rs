@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
-use datafusion::common::{DFSchemaRef, JoinType, NullEquality};
+use datafusion::common::{DFSchemaRef, JoinType, NullEquality, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Join};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_engine::graph::{
-    ChangelogJoinSpec, ChangelogMode, IntervalJoinSpec, LookupJoinSpec, OperatorSpec,
+    ChangelogJoinSpec, ChangelogMode, Horizon, IntervalJoinSpec, LookupJoinSpec, OperatorSpec,
     WindowJoinSpec,
 };
 use rainstorm_engine::wording::with_sql_types;
@@ -55,9 +55,10 @@ impl Lowering<'_> {
         match method {
             JoinMethod::Window(pairs) => self.window_join(join, [left, right], inputs, &pairs),
             JoinMethod::Interval(bounds) => self.interval_join(join, inputs, bounds),
-            JoinMethod::Unbounded | JoinMethod::Lookup => {
-                self.changelog_join(join, node, [left, right], inputs)
+            JoinMethod::Unbounded(horizon) => {
+                self.changelog_join(join, node, [left, right], inputs, horizon)
             }
+            JoinMethod::Lookup => internal_err!("a lookup join of two streams"),
         }
     }
 
@@ -216,8 +217,14 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         known: [&Derived<'_>; 2],
         (left, right): (Relation, Relation),
+        horizon: Option<Horizon>,
     ) -> Result<Relation> {
         let sides = self.sides(join, left, right, &[])?;
+        let horizon = horizon.and_then(|it| {
+            let times =
+                [sides.left.node_column(it.times[0])?, sides.right.node_column(it.times[1])?];
+            Some(Horizon { times, ..it })
+        });
         let filter = self.condition(join, &sides, conditions(join))?;
         let inputs = known.map(|side| side.properties.changes);
         let spec = ChangelogJoinSpec {
@@ -227,6 +234,7 @@ impl Lowering<'_> {
             filter,
             inputs,
             ttl: known.map(|side| StateTtl::of(side.plan)),
+            horizon,
         };
         self.warn_of_state(&spec, known, &sides)?;
         self.add_join(
@@ -254,6 +262,7 @@ impl Lowering<'_> {
         let grows = |side: usize| {
             let (own, other) = (&known[side].properties, &known[1 - side].properties);
             spec.ttl[side].is_none()
+                && spec.horizon.is_none_or(|horizon| horizon.side != side)
                 && !own.bounded
                 && (!other.bounded || own.changes == ChangelogMode::Retract)
         };

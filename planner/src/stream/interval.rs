@@ -4,6 +4,7 @@ use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Column, JoinSide};
 use datafusion::logical_expr::{Between, BinaryExpr, Cast, Expr, Operator};
 use rainstorm_engine::function::TO_COARSER;
+use rainstorm_engine::graph::Horizon;
 
 use super::rules::unaliased;
 use crate::interval::floor_ms;
@@ -19,6 +20,18 @@ pub(crate) struct Bounds {
     pub(crate) upper_ms: i64,
     /// Conditions that the bounds do not say.
     pub(crate) rest: Vec<Expr>,
+}
+
+impl Bounds {
+    /// Returns the one bound, where the other is open.
+    pub(super) fn horizon(&self) -> Option<Horizon> {
+        let times = [self.left_time, self.right_time];
+        match (self.lower_ms, self.upper_ms) {
+            (i64::MIN, reach_ms) => Some(Horizon { side: 1, times, reach_ms }),
+            (lower_ms, i64::MAX) => Some(Horizon { side: 0, times, reach_ms: -lower_ms }),
+            _ => None,
+        }
+    }
 }
 
 /// A column above whose values the watermark stays.
@@ -55,7 +68,7 @@ struct Comparison {
     exact: bool,
 }
 
-/// Finds bounds from both sides. `time_of` tells of a column whether it is a time that the
+/// Finds bounds, of which one may be open. `time_of` tells of a column whether it is a time that the
 /// watermark holds for, and where.
 pub(super) fn bounds(
     conditions: &[Expr],
@@ -95,8 +108,7 @@ pub(super) fn bounds(
         }
     }
     let (left_time, right_time) = found?;
-    let bounded = lower > i64::MIN && upper < i64::MAX;
-    bounded.then_some(Bounds { left_time, right_time, lower_ms: lower, upper_ms: upper, rest })
+    Some(Bounds { left_time, right_time, lower_ms: lower, upper_ms: upper, rest })
 }
 
 fn comparisons(

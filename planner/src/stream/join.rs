@@ -4,7 +4,7 @@ use datafusion::common::{JoinSide, JoinType, NullEquality};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Join, LogicalPlan, Operator};
-use rainstorm_engine::graph::ChangelogMode;
+use rainstorm_engine::graph::{ChangelogMode, Horizon};
 
 use super::aggregate::times_of_window;
 use super::interval::{self, Bounds};
@@ -24,7 +24,8 @@ pub(crate) enum JoinMethod {
     /// Rows are joined whose times lie within an interval.
     Interval(Bounds),
     /// Rows are kept for ever: nothing says how old those are that join, or they may be taken back.
-    Unbounded,
+    /// Those of one side may go, where time is bounded in one direction.
+    Unbounded(Option<Horizon>),
 }
 
 /// The window on which two sides are joined.
@@ -48,7 +49,7 @@ impl JoinMethod {
         let equal_nulls = join.null_equality == NullEquality::NullEqualsNull;
         let marks = join.join_type == JoinType::LeftMark;
         if equal_nulls || marks || together(left.changes, right.changes) == ChangelogMode::Retract {
-            return Ok(Self::Unbounded);
+            return Ok(Self::Unbounded(None));
         }
         if let Some(pairs) = window_pairs(join, left, right) {
             return Ok(Self::Window(pairs));
@@ -58,8 +59,9 @@ impl JoinMethod {
             JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full
         );
         Ok(match bounds(join, left, right)?.filter(|_| emits_pairs) {
-            Some(bounds) => Self::Interval(bounds),
-            None => Self::Unbounded,
+            Some(bounds) if bounds.horizon().is_none() => Self::Interval(bounds),
+            Some(bounds) if join.join_type == JoinType::Inner => Self::Unbounded(bounds.horizon()),
+            _ => Self::Unbounded(None),
         })
     }
 }
@@ -200,14 +202,14 @@ pub(super) fn properties(join: &Join, left: &Properties, right: &Properties) -> 
             joined(left_times, right_times, delayed, true, State::Interval)
         }
         // A row may meet one of any age.
-        JoinMethod::Unbounded => Properties {
+        JoinMethod::Unbounded(horizon) => Properties {
             changes: changes_of(join.join_type, changes),
             upsert_keys: upsert_keys(join, left, right),
             ..joined(
                 vec![None; left.times.len()],
                 vec![None; right.times.len()],
                 OutputWatermark::None,
-                false,
+                horizon.is_some(),
                 State::EveryRow,
             )
         },
@@ -224,7 +226,7 @@ pub(super) fn bound_properties(
     right: &Properties,
 ) -> Result<Properties> {
     let known = properties(join, left, right)?;
-    let JoinMethod::Unbounded = JoinMethod::of(join, left, right)? else { return Ok(known) };
+    let JoinMethod::Unbounded(_) = JoinMethod::of(join, left, right)? else { return Ok(known) };
     let times = output_times(join, left.times.clone(), renumbered(left, right));
     Ok(Properties { times, watermark: left.watermark.least(right.watermark), ..known })
 }

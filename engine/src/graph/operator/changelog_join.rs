@@ -7,6 +7,7 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::check::{check_columns, ensure};
 use crate::graph::fields::fields;
 use crate::graph::join::Condition;
 use crate::graph::{ChangelogMode, Facts, OperatorNode, Spec};
@@ -27,9 +28,24 @@ pub struct ChangelogJoinSpec {
     pub inputs: [ChangelogMode; 2],
     /// Times to live of left and right rows in place of the job's; zero is for ever.
     pub ttl: [Option<Duration>; 2],
+    /// What an inner join of insertions knows of the times of partners.
+    pub horizon: Option<Horizon>,
 }
 
-fields!(ChangelogJoinSpec { join_type, on, equal_nulls, filter, inputs, ttl });
+fields!(ChangelogJoinSpec { join_type, on, equal_nulls, filter, inputs, ttl, horizon });
+
+/// A bound on the distance of event times in one direction, by which the rows of one side go with the watermark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Horizon {
+    /// That side: 0 for the left one.
+    pub side: usize,
+    /// Indices of the left and the right time.
+    pub times: [usize; 2],
+    /// How much later than one of its rows a partner is at most, in milliseconds.
+    pub reach_ms: i64,
+}
+
+fields!(Horizon { side, times, reach_ms });
 
 impl ChangelogJoinSpec {
     fn condition(&self) -> Condition<'_> {
@@ -39,10 +55,20 @@ impl ChangelogJoinSpec {
 
 impl Spec for ChangelogJoinSpec {
     fn facts(&self) -> Facts {
-        Facts::join("ChangelogJoin", "every row", self.join_type, &self.on)
+        let state = match self.horizon {
+            None => "every row",
+            Some(Horizon { side: 0, .. }) => "every right row, left ones until the watermark",
+            Some(_) => "every left row, right ones until the watermark",
+        };
+        Facts::join("ChangelogJoin", state, self.join_type, &self.on)
     }
 
     fn check(&self, node: &OperatorNode) -> Result<()> {
+        if let Some(Horizon { side, times, .. }) = self.horizon {
+            ensure(side < 2, || format!("side {side} of a join"))?;
+            check_columns(&times[..1], &node.inputs[0], "a left time")?;
+            check_columns(&times[1..], &node.inputs[1], "a right time")?;
+        }
         self.condition().check(node)
     }
 

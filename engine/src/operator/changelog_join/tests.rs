@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::super::testing::Harness;
 use super::*;
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::graph::{ChangelogMode, OperatorSpec};
+use crate::graph::{ChangelogMode, Horizon, OperatorSpec};
 use crate::operator::join::testing::{compare, greater};
 
 const APPEND: ChangelogMode = ChangelogMode::AppendOnly;
@@ -22,6 +22,7 @@ fn spec(join_type: JoinType, inputs: [ChangelogMode; 2]) -> ChangelogJoinSpec {
         filter: None,
         inputs,
         ttl: [None; 2],
+        horizon: None,
     }
 }
 
@@ -384,4 +385,24 @@ proptest! {
         let once = run(spec.clone(), &case, 0);
         prop_assert_eq!(run(spec, &case, order), once);
     }
+}
+
+#[test]
+fn rows_go_with_the_watermark_and_one_that_would_miss_them_is_late() {
+    let horizon = Some(Horizon { side: 1, times: [1, 1], reach_ms: 5 });
+    let spec = ChangelogJoinSpec { horizon, ..spec(JoinType::Inner, [APPEND; 2]) };
+    let mut test = Harness::new(
+        OperatorSpec::ChangelogJoin(spec),
+        &["k:int t:ts"; 2],
+        "k:int t:ts l:int u:ts",
+    );
+    test.rows_at(1, &"+ 1 10\n".repeat(70_000));
+    test.rows_at(1, "+ 1 16");
+    test.snapshot();
+    test.watermark(20);
+    let state = test.snapshot();
+    let mut test = test.restored(&state, 0, 1);
+    test.rows_at(0, "+ 1 15\n+ 1 17");
+    test.expect("+ 1 17 1 16");
+    assert_eq!(test.operator().counts().late_rows, 1);
 }

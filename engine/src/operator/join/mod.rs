@@ -8,6 +8,7 @@
 mod appended;
 pub(super) mod counted;
 pub(super) mod cursor;
+pub(super) mod horizon;
 pub(super) mod kept;
 pub(super) mod kept_state;
 pub(super) mod keys;
