@@ -206,7 +206,9 @@ impl Sdfs {
         if self.chunks().holders().is_safe(id).await {
             return Ok(());
         }
-        let gone = |error| FsError::corrupt("a write that was under way", format!("{error}"));
+        let gone = |error| {
+            FsError::corrupt("a write that was under way", format!("{error}; write it again"))
+        };
         self.put_chunk(id, self.chunks().get(id).await.map_err(gone)?).await
     }
 

@@ -1,5 +1,10 @@
 //! The writers of [`crate::faults`], with its settings, while nodes that have chunks die, stand still, come and go.
 
+use futures::TryStreamExt as _;
+use rainstorm_engine::time::{Clock as _, SystemClock};
+use std::time::Duration;
+
+use object_store::ObjectStoreExt as _;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -66,6 +71,43 @@ async fn one_node_is_stopped_and_another_one_cut_off() {
         signal(&quorum.running["w1"], "-CONT").await;
         load.outage().await;
         proxy.is_cut.send_replace(false);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_slow_read_of_a_removed_file_outlives_the_leader() {
+    let mut quorum = Quorum::of_three().await;
+    let leader = quorum.settle(&["a", "b", "c"]).await;
+    let (store, path) = (quorum.store(), "slow".into());
+    let content: Vec<u8> = (0..7).flat_map(|chunk| vec![chunk; 4 << 20]).collect();
+    store.put(&path, content.clone().into()).await.unwrap();
+    let mut pieces = quorum.store().get(&path).await.unwrap().into_stream();
+    let mut read = pieces.try_next().await.unwrap().unwrap().to_vec();
+    store.delete(&path).await.unwrap();
+    quorum.kill(&leader).await;
+    // An election, the new leader's grace, and a look of each node.
+    SystemClock.sleep(Duration::from_secs(25)).await;
+    while let Some(piece) = pieces.try_next().await.unwrap() {
+        read.extend_from_slice(&piece);
+    }
+    assert!(read == content);
+}
+
+#[tokio::test]
+async fn every_chunk_of_a_running_node_is_flipped() {
+    check(async |quorum, load| {
+        let pattern = quorum.path("w1/sdfs/chunks/*/*");
+        let flip = |path: std::path::PathBuf| {
+            let mut bytes = std::fs::read(&path).ok()?;
+            *bytes.last_mut()? ^= 1;
+            std::fs::write(path, bytes).ok()
+        };
+        while glob::glob(&pattern.to_string_lossy()).unwrap().flatten().filter_map(flip).count()
+            == 0
+        {
+            load.goes_on().await;
+        }
     })
     .await;
 }

@@ -121,7 +121,9 @@ impl RemoteStore {
         let range = range.start.saturating_sub(start)..range.end.saturating_sub(start);
         let (store, parts) =
             (self.clone(), cut(&ChunkList::from_proto(&chunks, false)?.chunks, &range));
+        let lease = self.lease(parts.iter().map(|(id, _)| id.to_wire()).collect());
         let reads = stream::iter(parts).map(move |(id, part)| {
+            let _until_all_are_read = &lease;
             let store = store.clone();
             store.ring.holders.threads.clone().steadily(async move {
                 Ok(store

@@ -3,6 +3,7 @@
 pub(crate) mod attributes;
 mod changes;
 mod direct;
+mod lease;
 mod listing;
 pub(crate) mod multipart;
 pub(crate) mod remote;

@@ -10,7 +10,7 @@ use object_store::{
     MultipartId, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutPayload, PutResult,
     Result, UploadPart,
 };
-use rainstorm_engine::time::{Clock as _, SystemClock};
+
 use rainstorm_proto::files as proto;
 use rainstorm_proto::files::put_request::Part;
 use tokio::sync::watch;
@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::remote::{RemoteStore, bad_answer, etag_of};
 use crate::fs::chunks::holders::CONCURRENT_CHUNKS;
-use crate::fs::draft::RENEW_INTERVAL;
+
 use crate::fs::records::record::{ChunkList, ChunkRef};
 use crate::fs::upload::{Cut, Cutter};
 
@@ -89,7 +89,8 @@ impl RemoteUpload {
 
     fn store_chunk(&mut self, (pieces, slot): Cut<ChunkRef>) -> UploadPart {
         if self.renewing.is_none() {
-            let renew = renew(self.store.clone(), self.renewal(), self.stored.subscribe());
+            let renew =
+                self.store.clone().renew(self.header.request_id.clone(), self.stored.subscribe());
             self.renewing = Some(AbortOnDropHandle::new(tokio::spawn(renew)));
         }
         let threads = self.store.ring.holders.threads.clone();
@@ -104,10 +105,6 @@ impl RemoteUpload {
         })
     }
 
-    fn renewal(&self) -> proto::StageRequest {
-        proto::StageRequest { request_id: self.header.request_id.clone(), ..Default::default() }
-    }
-
     /// Returns what the master gets behind the header: a small file's bytes, or the names of chunks.
     async fn content(&mut self) -> Result<Vec<Part>> {
         if let Some(all) = self.cutter.small() {
@@ -119,19 +116,6 @@ impl RemoteUpload {
         let chunks =
             ChunkList { chunks: self.cutter.finish()?.into(), is_indexed: false }.to_proto();
         Ok(vec![Part::Commit(proto::PutCommit { chunks })])
-    }
-}
-
-async fn renew(
-    store: RemoteStore,
-    mut request: proto::StageRequest,
-    stored: watch::Receiver<Vec<Bytes>>,
-) {
-    loop {
-        SystemClock.sleep(RENEW_INTERVAL).await;
-        request.stored.clone_from(&stored.borrow());
-        // The commit finds out whether the chunks are still there.
-        let _ = store.stage(request.clone()).await;
     }
 }
 
@@ -169,9 +153,7 @@ impl MultipartUpload for RemoteUpload {
     async fn abort(&mut self) -> Result<()> {
         self.has_ended = true;
         if self.renewing.take().is_some() {
-            // Else its chunks expire.
-            let _ =
-                self.store.stage(proto::StageRequest { abandoned: true, ..self.renewal() }).await;
+            self.store.abandon(self.header.request_id.clone()).await;
         }
         Ok(())
     }
