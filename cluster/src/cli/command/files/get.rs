@@ -1,14 +1,15 @@
 //! Files out of the cluster.
 
-use std::fs::{File, TryLockError};
-use std::path::{Path as LocalPath, PathBuf};
+use std::fs::File;
+use std::io::Write as _;
+use std::path::Path as LocalPath;
 
 use futures::stream::TryStreamExt;
 use object_store::path::{Path, PathPart};
-use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt as _};
-use tokio::io::AsyncWriteExt;
+use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt as _};
 
 use super::each;
+use super::partial::Partial;
 use super::paths::{Entry, entry, file};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
@@ -58,52 +59,74 @@ async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> R
     }
     let failed = |error| CliError::io(format!("write {}", target.display()), error);
     let mut result = store.get(path).await?;
-    let (partial, size) = (partial(target, &result.meta), result.meta.size);
-    let file = File::options().append(true).create(true).open(&partial).map_err(failed)?;
-    if let Err(TryLockError::WouldBlock) = file.try_lock() {
-        return Err(CliError::new(format!("another process writes {}", target.display())));
+    if std::fs::metadata(target).is_ok_and(|found| !found.is_file()) {
+        let mut device = File::options().write(true).open(target).map_err(failed)?;
+        return copy(result, |piece| device.write_all(piece).map_err(failed)).await;
     }
-    // A range has a byte at least.
-    let kept = file.metadata().map_err(failed)?.len().min(size.saturating_sub(1));
-    file.set_len(kept).map_err(failed)?;
+    // A link stays one.
+    let place = target.canonicalize().unwrap_or_else(|_| target.to_owned());
+    let mut partial = Partial::open(&place, &result.meta).map_err(failed)?;
+    let kept = partial.length;
     if kept > 0 {
         let rest = GetOptions::new().with_range(Some(GetRange::Offset(kept)));
         result = store.get_opts(path, rest.with_if_match(result.meta.e_tag)).await?;
     }
-    let mut meter = Meter::new(format!("/{path}"), Some(size - kept));
-    let (mut file, mut bytes) = (tokio::fs::File::from_std(file), result.into_stream());
-    while let Some(piece) = bytes.try_next().await? {
-        file.write_all(&piece).await.map_err(failed)?;
-        meter.add(piece.len() as u64);
-    }
-    file.flush().await.map_err(failed)?;
-    tokio::fs::rename(&partial, target).await.map_err(failed)
+    copy(result, |piece| partial.append(piece).map_err(failed)).await?;
+    partial.finish(&place).map_err(failed)
 }
 
-/// Returns where a file is written until it is whole. Only a get of the same version goes on with what is there.
-fn partial(target: &LocalPath, file: &ObjectMeta) -> PathBuf {
-    let version = format!("{:?} {:?}", target.file_name(), file.e_tag);
-    target.with_file_name(format!(".{:.16}.part", blake3::hash(version.as_bytes()).to_hex()))
+async fn copy(result: GetResult, mut write: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
+    let bytes = result.range.end - result.range.start;
+    let mut meter = Meter::new(format!("/{}", result.meta.location), Some(bytes));
+    let mut pieces = result.into_stream();
+    while let Some(piece) = pieces.try_next().await? {
+        write(&piece)?;
+        meter.add(piece.len() as u64);
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use object_store::memory::InMemory;
 
     use super::*;
 
     #[tokio::test]
-    async fn a_get_goes_on_with_what_it_has_of_the_same_version() {
-        let (store, path, directory) =
-            (InMemory::new(), Path::from("file"), tempfile::tempdir().unwrap());
-        let target = directory.path().join("file");
-        store.put(&path, "rainstorm".into()).await.unwrap();
-        let partial = partial(&target, &store.head(&path).await.unwrap());
-        for expected in ["RAINstorm", "snowstorm"] {
-            std::fs::write(&partial, "RAIN").unwrap();
+    async fn a_get_goes_on_with_what_is_undamaged_and_of_the_same_version() {
+        for (is_damaged, is_replaced, expected) in
+            [(false, false, "HALF done"), (true, false, "half done"), (false, true, "other")]
+        {
+            let (store, path, directory) =
+                (InMemory::new(), Path::from("a"), tempfile::tempdir().unwrap());
+            let target = directory.path().join("a");
+            store.put(&path, "half done".into()).await.unwrap();
+            let mut partial = Partial::open(&target, &store.head(&path).await.unwrap()).unwrap();
+            partial.append(b"HALF").unwrap();
+            if is_damaged {
+                fs::write(&partial.path, "HOLF").unwrap();
+            }
+            drop(partial);
+            if is_replaced {
+                store.put(&path, "other".into()).await.unwrap();
+            }
             get_file(&store, &path, &target).await.unwrap();
-            assert_eq!(std::fs::read_to_string(&target).unwrap(), expected);
-            store.put(&path, "snowstorm".into()).await.unwrap();
+            assert_eq!(fs::read_to_string(target).unwrap(), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn a_link_is_written_through() {
+        let (store, path, directory) =
+            (InMemory::new(), Path::from("a"), tempfile::tempdir().unwrap());
+        let [file, link] = ["file", "link"].map(|name| directory.path().join(name));
+        store.put(&path, "new".into()).await.unwrap();
+        fs::write(&file, "old").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        get_file(&store, &path, &link).await.unwrap();
+        assert_eq!(fs::read_to_string(file).unwrap(), "new");
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 2);
     }
 }

@@ -2,6 +2,7 @@
 
 mod append;
 mod get;
+mod partial;
 mod paths;
 mod put;
 mod relocate;
