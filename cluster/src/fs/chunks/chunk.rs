@@ -15,7 +15,7 @@ use bytes::Bytes;
 use crate::fs::disk::{DiskRef, Space, directory_of};
 use crate::fs::error::{FsError, Result};
 use crate::ring::inventory::{Held, Inventory};
-use crate::ring::keys::{Key, key_of};
+use crate::ring::keys::{Key, KeyRange, key_of};
 
 /// The most bytes that a chunk has.
 pub(crate) const CHUNK_BYTES: usize = 4 << 20;
@@ -202,6 +202,19 @@ impl ChunkStore {
             removed += 1;
         }
         Ok(removed)
+    }
+
+    /// Forgets the chunks whose files are gone.
+    pub(crate) fn forget_missing(&self) {
+        let mut hashes: Vec<_> =
+            self.held().within(KeyRange::ALL).map(|(hash, held)| (*hash, held.touched)).collect();
+        hashes.retain(|(hash, _)| !self.disk.exists(&self.path(&ChunkId(*hash))));
+        let mut held = self.held();
+        for (hash, touched) in hashes {
+            if held.get(&hash).is_some_and(|now| now.touched == touched) {
+                held.remove(&hash);
+            }
+        }
     }
 
     /// Removes nothing any more, so that the directory can be opened anew.

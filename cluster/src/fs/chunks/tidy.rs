@@ -14,7 +14,7 @@ use futures::stream::{self, StreamExt as _};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::chunk::ChunkId;
+use super::chunk::{ChunkId, ChunkStore};
 use super::holder::{Holder as _, Proof};
 use super::holders::Layout;
 use super::own::Chunks;
@@ -72,7 +72,9 @@ impl Chunks {
     /// Keeps the disk in order for as long as `catalogue` returns something.
     pub(crate) async fn keep_tidy(self, catalogue: impl Fn() -> Option<Arc<dyn Catalogue>>) {
         let clock = &self.holders().clock;
-        let (mut checked, mut check_due) = (ChunkHash::default(), clock.instant() + INTERVAL);
+        // Anywhere, so that a node that is often started anew gets to all of them.
+        let mut checked = *blake3::hash(&clock.now_ms().to_le_bytes()).as_bytes();
+        let mut check_due = clock.instant() + INTERVAL;
         loop {
             tokio::select! {
                 biased;
@@ -93,10 +95,17 @@ impl Chunks {
 
     /// Reads the chunk that comes after another, so that damage is found before all copies have some.
     async fn check_next(&self, checked: ChunkHash) -> ChunkHash {
-        let next = self.store().held().after(&checked);
-        if let Some(hash) = next {
-            // What is damaged rings the bell.
-            let _ = self.shelf().get(ChunkId::of_hash(hash)).await;
+        let next =
+            [checked, ChunkHash::default()].iter().find_map(|hash| self.store().held().after(hash));
+        // What is damaged rings the bell. Where one is gone, all may be.
+        if let Some(hash) = next
+            && self.shelf().get(ChunkId::of_hash(hash)).await.is_err()
+        {
+            let forget = |store: &ChunkStore| {
+                store.forget_missing();
+                Ok(())
+            };
+            let _ = self.shelf().blocking(forget).await;
         }
         next.unwrap_or_default()
     }

@@ -34,9 +34,12 @@ fn stall(world: &World, node: Uuid) {
     world.change(node, |it| it.stalled = world.time.instant() + Duration::from_secs(20));
 }
 
+fn path_of(id: ChunkId) -> String {
+    format!("/data/chunks/{}/{}", &id.to_string()[..2], &id.to_string()[2..])
+}
+
 fn rot(world: &World, node: Uuid, id: ChunkId) {
-    let path = format!("/data/chunks/{}/{}", &id.to_string()[..2], &id.to_string()[2..]);
-    world.nodes()[&node].disk.shared().write_synced(path.as_ref(), ["rotten"]).unwrap();
+    world.nodes()[&node].disk.shared().write_synced(path_of(id).as_ref(), ["rotten"]).unwrap();
 }
 
 #[test]
@@ -170,5 +173,20 @@ fn a_write_that_is_renewed_outlives_its_leader() {
         world.wait(60).await;
         write.commit(world, "file").await.unwrap();
         assert_eq!(world.having(id).len(), 3);
+    });
+}
+
+#[test]
+fn a_disk_that_is_wiped_under_its_node_is_filled_again_at_once() {
+    check(async |world, _, _, [node, ..]| {
+        join_all((0..40).map(|content| put(world, content))).await;
+        world.wait(20).await;
+        let node = world.nodes()[&node].clone();
+        let (disk, held) = (node.disk.shared(), node.chunks.list());
+        for (id, _) in &held {
+            disk.remove(path_of(*id).as_ref()).unwrap();
+        }
+        world.wait(20).await;
+        assert!(held.len() > 8 && held.iter().all(|(id, _)| disk.exists(path_of(*id).as_ref())));
     });
 }
