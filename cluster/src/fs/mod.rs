@@ -49,6 +49,7 @@ pub use client::remote::RemoteStore;
 pub(crate) use client::routed::RoutedStore;
 pub use client::store::SdfsStore;
 pub use config::{Config, FileInfo, Masters};
+pub(crate) use disk::Space;
 pub use error::{FsError, FsErrorKind};
 pub(crate) use log::backup::Backup;
 pub use log::replica::Lead;

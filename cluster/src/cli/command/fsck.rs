@@ -56,7 +56,7 @@ pub(super) async fn check(
     }
     drop(meter);
     let wanted = known.copies();
-    let few = found.copies.values().filter(|copies| **copies > 0 && **copies < wanted).count();
+    let few = found.copies.values().filter(|copies| **copies < wanted).count();
     let text = format!(
         "{} files in {} chunks, of which {few} are on fewer than {wanted} nodes\n",
         found.files.len(),
@@ -72,6 +72,9 @@ pub(super) async fn check(
         .collect();
     match lost.first() {
         None => Ok(()),
+        Some(path) if lost.len() == 1 => {
+            Err(CliError::new(format!("parts of /{path} are on no node that answers")))
+        }
         Some(path) => Err(CliError::new(format!(
             "parts of {} files are on no node that answers, of /{path} first",
             lost.len()

@@ -26,7 +26,7 @@ use crate::cli::progress::Meter;
 use crate::cli::reach::reach_leader;
 use crate::deadline::Connection;
 use crate::dial::{self, Caller};
-use crate::fs::{ChunkId, epoch_from_wire};
+use crate::fs::{ChunkId, Space, epoch_from_wire};
 use crate::ring::epoch::{Epoch, State};
 use crate::ring::placement::Placement;
 
@@ -36,6 +36,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// After so many looks without an answer a node is taken for gone.
 const SILENT_MAX: usize = 6;
+/// After so many in which nothing has moved, people are told why.
+const STILL_MAX: usize = 20;
 /// Chunks in one question: each is read.
 const CONFIRMED_MAX: usize = 64;
 
@@ -294,12 +296,16 @@ pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Resu
 
 /// Waits until a node has no chunks, and lets it end. `None` where it falls silent before.
 async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
-    let (mut left, mut silent) = (known.stock(node).await?.bytes, 0);
+    let (mut left, mut silent, mut still) = (known.stock(node).await?.bytes, 0, 0);
     let mut meter = Meter::new(format!("from {}", known.name(node)), Some(left));
     while silent < SILENT_MAX {
         silent += 1;
         if let Some(stock) = known.stock(node).await {
             meter.add(left.saturating_sub(stock.bytes));
+            still = if stock.bytes == left { still + 1 } else { 0 };
+            if still == STILL_MAX {
+                name_obstacles(known, node).await;
+            }
             (left, silent) = (stock.bytes, 0);
             match known.client(node)?.dismiss(DismissRequest {}).await {
                 Ok(reply) if reply.get_ref().ends => return Some(()),
@@ -311,4 +317,20 @@ async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
         SystemClock.sleep(LOOK_INTERVAL).await;
     }
     None
+}
+
+/// Says which other nodes cannot take the chunks of one that leaves.
+async fn name_obstacles(known: &Known, leaving: Uuid) {
+    for (node, _) in known.epoch.nodes.iter().filter(|(node, it)| **node != leaving && it.owns()) {
+        let reason = match known.stock(*node).await {
+            None => "does not answer",
+            Some(DescribeReply { available_bytes, total_bytes, .. })
+                if Space { available_bytes, total_bytes }.is_full() =>
+            {
+                "has a full disk"
+            }
+            Some(_) => continue,
+        };
+        complain(&format!("waiting for {}, which {reason}\n", known.name(*node)));
+    }
 }

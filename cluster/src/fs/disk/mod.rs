@@ -103,13 +103,23 @@ impl dyn Disk {
     /// `Full`, `Io`.
     pub(crate) fn check_space(&self, path: &Path, needed_bytes: u64) -> Result<()> {
         let context = format!("ask for the free space of {}", path.display());
-        let Space { available_bytes, total_bytes } =
-            self.space(path).map_err(FsError::io(context))?;
+        self.space(path).map_err(FsError::io(context))?.check(needed_bytes)
+    }
+}
+
+impl Space {
+    fn check(self, needed_bytes: u64) -> Result<()> {
+        let Self { available_bytes, total_bytes } = self;
         let reserved_bytes = (total_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES);
         if available_bytes < needed_bytes.saturating_add(reserved_bytes) {
             return Err(FsError::Full { needed_bytes, available_bytes, reserved_bytes });
         }
         Ok(())
+    }
+
+    /// Tells whether a whole chunk would be refused.
+    pub(crate) fn is_full(self) -> bool {
+        self.check(super::chunks::chunk::CHUNK_BYTES as u64).is_err()
     }
 }
 
