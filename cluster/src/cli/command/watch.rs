@@ -83,7 +83,9 @@ fn screen(
 ) -> String {
     let mut lines = Vec::new();
     let is_recent = |job: &&Job| job.ended_ms == 0 || now - job.ended_ms < ENDED_MS;
-    for job in jobs.iter().filter(is_recent) {
+    let mut shown: Vec<_> = jobs.iter().filter(is_recent).collect();
+    shown.sort_by_key(|job| job.ended_ms != 0);
+    for job in shown {
         let Job { id, state, epoch, restarts, error, .. } = job;
         lines.push(format!("{id}: {state}, checkpoint {epoch}, restarts {restarts}"));
         lines.extend(error.lines().next().map(|error| format!("  {error}")));
