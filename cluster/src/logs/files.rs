@@ -200,6 +200,7 @@ impl Files {
             format,
             line: LineBuffer::default(),
             opened: Instant::now(),
+            copy: None,
             nameless: None,
         };
         self.open.insert(inode, followed);
@@ -237,6 +238,8 @@ struct Followed {
     path: PathBuf,
     file: File,
     opened: Instant,
+    /// A copy that was made before it was emptied, of which the rest is read first.
+    copy: Option<File>,
     position: u64,
     /// As in a [`Mark`].
     beginning: u32,
@@ -247,16 +250,45 @@ struct Followed {
 }
 
 impl Followed {
+    fn begin_anew(&mut self) {
+        (self.position, self.beginning, self.line) = (0, 0, LineBuffer::default());
+    }
+
+    /// Looks for the newest file beside it whose name and content begin as its own did.
+    fn find_copy(&self) -> Option<File> {
+        let stem = self.path.file_stem()?.as_encoded_bytes();
+        let copies = fs::read_dir(self.path.parent()?).ok()?.flatten().filter_map(|entry| {
+            let is_named = entry.file_name().as_encoded_bytes().starts_with(stem);
+            let found = entry
+                .metadata()
+                .ok()
+                .filter(|it| is_named && it.is_file() && it.len() >= self.position)?;
+            let copy = File::open(entry.path()).ok()?;
+            (beginning(&copy, self.position).ok()? == self.beginning)
+                .then_some((found.modified().ok()?, copy))
+        });
+        copies.max_by_key(|(modified, _)| *modified).map(|(_, copy)| copy)
+    }
+
     fn read(&mut self, now_us: fn() -> i64, queue: &Queue) -> io::Result<()> {
         let is_shorter = self.file.metadata()?.len() < self.position;
-        if is_shorter || beginning(&self.file, self.position)? != self.beginning {
-            (self.position, self.beginning, self.line) = (0, 0, LineBuffer::default());
+        if self.copy.is_none()
+            && (is_shorter || beginning(&self.file, self.position)? != self.beginning)
+        {
+            self.copy = self.find_copy();
+            if self.copy.is_none() {
+                self.begin_anew();
+            }
         }
         let mut bytes = vec![0; 64 << 10];
         while queue.has_room() {
-            let length = self.file.read_at(&mut bytes, self.position)?;
+            let length =
+                self.copy.as_ref().unwrap_or(&self.file).read_at(&mut bytes, self.position)?;
             if length == 0 {
-                break;
+                if self.copy.take().is_none() {
+                    break;
+                }
+                self.begin_anew();
             }
             let first = BEGINNING_BYTES.saturating_sub(self.position) as usize;
             self.beginning = crc32c::crc32c_append(self.beginning, &bytes[..first.min(length)]);
@@ -323,10 +355,12 @@ mod tests {
         append(&renamed, "late\n");
         append(&path, "next\n");
         assert_eq!(news(&mut files), "late|next");
-        // By being emptied.
+        // By being copied and emptied.
+        append(&path, "unread\n");
+        fs::copy(&path, logs.path().join("a.log.2")).unwrap();
         File::create(&path).unwrap();
         append(&path, "x\n");
-        assert_eq!(news(&mut files), "x");
+        assert_eq!(news(&mut files), "unread|x");
         fs::write(&path, "longer than before\n").unwrap();
         assert_eq!(news(&mut files), "longer than before");
         append(&path, "half");
