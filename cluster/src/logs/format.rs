@@ -15,7 +15,7 @@ const WORDS_OF_LEVEL: usize = 12;
 /// RFC 5424, and RFC 3164 as files have it: mostly without a priority, and often with a full date.
 static SYSLOG: LazyLock<[Regex; 2]> = LazyLock::new(|| {
     [
-        r"^<(?<priority>\d{1,3})>1 (?<ts>\S+) (?<host>\S+) (?<program>\S+) (?<pid>\S+) \S+ (?:-|(?<data>(?:\[(?:[^\]\\]|\\.)*\])+)) ?(?<message>.*)$",
+        r"^<(?<priority>\d{1,3})>1 (?<ts>\S+) (?:-|(?<host>\S+)) (?:-|(?<program>\S+)) (?:-|(?<pid>\S+)) \S+ (?:-|(?<data>(?:\[(?:[^\]\\]|\\.)*\])+)) ?(?<message>.*)$",
         r"^(?:<(?<priority>\d{1,3})>)?(?<ts>\w{3} +\d+ [\d:.]+|\d{4}-\S+) (?<host>\S+) (?<program>[^\s:\[]+)(?:\[(?<pid>\d+)\])?: ?(?<message>.*)$",
     ]
     .map(|text| Regex::new(text).expect("a test has it"))
@@ -121,13 +121,14 @@ fn take<T>(pairs: &mut Pairs, names: &[&str], read: impl Fn(&str) -> Option<T>) 
     Some(value)
 }
 
+/// Numbers are those of pino and Bunyan.
 fn named(word: &str) -> Option<Level> {
     match word {
-        "PANIC" | "FATAL" | "CRITICAL" | "ERROR" => Some(Level::Error),
-        "WARN" | "WARNING" => Some(Level::Warn),
-        "INFO" | "NOTICE" => Some(Level::Info),
-        "DEBUG" => Some(Level::Debug),
-        "TRACE" => Some(Level::Trace),
+        "PANIC" | "FATAL" | "CRITICAL" | "ERROR" | "50" | "60" => Some(Level::Error),
+        "WARN" | "WARNING" | "40" => Some(Level::Warn),
+        "INFO" | "NOTICE" | "30" => Some(Level::Info),
+        "DEBUG" | "20" => Some(Level::Debug),
+        "TRACE" | "10" => Some(Level::Trace),
         _ => None,
     }
 }

@@ -42,7 +42,7 @@ pub(crate) struct Logs {
     /// Go on with what is logged from now on, after the last 10 lines
     #[arg(short, long)]
     pub(crate) follow: bool,
-    /// Only lines in which this regular expression is found
+    /// Only lines in which this regular expression is found: in the message with the fields behind it, as shown
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
     pub(crate) grep: Option<String>,
     /// Find capital and small letters alike
