@@ -97,6 +97,8 @@ pub(crate) struct Keeper {
     complete: u64,
     /// All lines before this number are.
     end: u64,
+    /// Of the complete segments since the last look for old ones.
+    added_bytes: u64,
 }
 
 impl Keeper {
@@ -106,7 +108,7 @@ impl Keeper {
         let mark = std::fs::read_to_string(journal.directory().join(MARK)).unwrap_or_default();
         let complete = mark.trim().parse().unwrap_or(0);
         journal.archived(complete);
-        Self { journal, files, node, complete, end: 0 }
+        Self { journal, files, node, complete, end: 0, added_bytes: 0 }
     }
 
     /// Writes what is not there yet.
@@ -116,7 +118,10 @@ impl Keeper {
     pub(crate) async fn keep(&mut self) -> object_store::Result<()> {
         for (first, path) in self.journal.complete_from(self.complete) {
             match tokio::fs::read(&path).await {
-                Ok(bytes) => self.put(first, bytes.into()).await?,
+                Ok(bytes) => {
+                    self.added_bytes += bytes.len() as u64;
+                    self.put(first, bytes.into()).await?;
+                }
                 // It was removed for it was old.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(failed(error)),
@@ -149,6 +154,15 @@ impl Keeper {
             self.files.put(&place.path, bytes.into()).await?;
         }
         Ok(())
+    }
+
+    /// Tells whether an eighth of what may be kept has been added since it last said so.
+    pub(crate) fn has_added_much(&mut self) -> bool {
+        let is_much = self.added_bytes > self.journal.config().kept_bytes / 8;
+        if is_much {
+            self.added_bytes = 0;
+        }
+        is_much
     }
 
     /// Removes what is too old, of any node, and what is too much of this one.

@@ -64,7 +64,8 @@ impl Logging {
         let directory = data.path().join(logs::DIRECTORY);
         let failed = |error| Error::io(format!("open the log in {}", directory.display()), error);
         let LogConfig { files, kept_time, kept_bytes } = config.clone();
-        let config = Config { kept_bytes, kept_time, ..Config::default() };
+        let segment_bytes = Config::default().segment_bytes.min(kept_bytes as usize / 2);
+        let config = Config { segment_bytes, kept_bytes, kept_time, ..Config::default() };
         let journal = Journal::open(&directory, config, SystemClock::now_us());
         let journal = Arc::new(journal.map_err(failed)?);
         let (queue, written) = (Queue::of_process(), Arc::clone(&journal));
@@ -126,7 +127,7 @@ async fn keep(mut keeper: Keeper, config: Config, context: Context) {
             continue;
         }
         let mut kept = keeper.keep().await;
-        if kept.is_ok() && rounds.is_multiple_of(KEEPS_BETWEEN_LOOKS) {
+        if kept.is_ok() && (rounds.is_multiple_of(KEEPS_BETWEEN_LOOKS) || keeper.has_added_much()) {
             kept = keeper.remove_old(config, SystemClock::now_us()).await;
         }
         rounds += 1;
