@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_expr::conjunction;
 use rainstorm_engine::graph::{
     ChangelogMode, Edge, Facts, JobGraph, OperatorNode, Partitioning, SinkTarget, SourceSpec, Stage,
 };
@@ -169,8 +170,8 @@ fn source_text(source: &SourceSpec) -> String {
     let columns = fields_text(source.schema.fields());
     let mut text = format!("Source: {} ({}) [{columns}]", source.table, source.connector);
     if !source.filters.is_empty() {
-        let filters: Vec<String> = source.filters.iter().map(sql).collect();
-        let _ = write!(text, " WHERE {}", filters.join(" AND "));
+        let all = conjunction(source.filters.iter().cloned());
+        let _ = write!(text, " WHERE {}", sql(&all));
     }
     text
 }
