@@ -14,8 +14,8 @@ pub(crate) use self::keys::PARALLELISM_MAX;
 use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BUFFER_TIMEOUT, CALM, CHECKPOINT_INTERVAL,
     FAILED_CHECKPOINTS, FIRST_PAUSE, FIXED_PAUSE, IDLE_TIMEOUT, KEYS, Key, Kind, LONGEST_PAUSE,
-    MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, PAUSE_FACTOR, RESTARTS, RUNTIME_MODE,
-    SCHEDULER, STATE_TTL, STAYS_OPEN,
+    MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, PAUSE_FACTOR, RATE_FAILURES, RATE_INTERVAL,
+    RATE_PAUSE, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL, STAYS_OPEN,
 };
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
@@ -212,12 +212,17 @@ impl Settings {
         let pause = |key| self.duration(key).unwrap_or_default();
         match self.value(RESTARTS).to_ascii_lowercase().as_str() {
             "exponential-delay" => RestartStrategy {
-                attempts: None,
                 pause: pause(FIRST_PAUSE),
                 factor: self.number(PAUSE_FACTOR) as u32,
                 pause_max: pause(LONGEST_PAUSE),
                 calm: self.duration(CALM).unwrap_or(Duration::MAX),
+                ..RestartStrategy::default()
             },
+            "failure-rate" => RestartStrategy::failure_rate(
+                self.number(RATE_FAILURES) as u32,
+                pause(RATE_INTERVAL),
+                pause(RATE_PAUSE),
+            ),
             "fixed-delay" => {
                 RestartStrategy::fixed(self.number(ATTEMPTS) as u32, pause(FIXED_PAUSE))
             }

@@ -17,7 +17,8 @@ const SAME_DEFECTS_MAX: u32 = 3;
 #[derive(Debug)]
 pub(crate) struct Restarts {
     strategy: RestartStrategy,
-    count: u32,
+    /// When they were, where the strategy limits their number.
+    times: Vec<Instant>,
     pause: Duration,
     last: Option<(Instant, String)>,
     /// How often that failure has come since the last checkpoint.
@@ -28,7 +29,14 @@ pub(crate) struct Restarts {
 
 impl Restarts {
     pub(crate) fn new(strategy: RestartStrategy) -> Self {
-        Self { strategy, count: 0, pause: strategy.pause, last: None, same: 0, gets_on: false }
+        Self {
+            strategy,
+            times: Vec::new(),
+            pause: strategy.pause,
+            last: None,
+            same: 0,
+            gets_on: false,
+        }
     }
 
     /// Returns the pause after which the job is started again; `None` where it would fail once more,
@@ -50,10 +58,16 @@ impl Restarts {
         let is_same = self.last.as_ref().is_some_and(|(_, last)| *last == way);
         self.same = if is_same { self.same + 1 } else { 1 };
         self.last = Some((now, way));
-        if self.same > same_max || self.strategy.attempts.is_some_and(|max| self.count >= max) {
+        if self.same > same_max {
             return None;
         }
-        self.count += 1;
+        if let Some(max) = self.strategy.attempts {
+            self.times.retain(|at| now.since(*at) <= self.strategy.interval);
+            if self.times.len() >= max as usize {
+                return None;
+            }
+            self.times.push(now);
+        }
         let next = self.pause.saturating_mul(self.strategy.factor).min(self.strategy.pause_max);
         Some(std::mem::replace(&mut self.pause, next))
     }
@@ -134,6 +148,9 @@ mod tests {
         let mut fixed = Restarts::new(RestartStrategy::fixed(2, second));
         let pauses = [0, 1, 2].map(|n| fixed.after(at(n * 3_600_000), &lost(n)));
         assert_eq!(pauses, [Some(second), Some(second), None]);
+        let mut rate = Restarts::new(RestartStrategy::failure_rate(2, 60 * second, second));
+        let goes_on = [0, 50, 70, 100].map(|n| rate.after(at(n * 1000), &lost(n)).is_some());
+        assert_eq!(goes_on, [true, true, true, false]);
     }
 
     #[test]

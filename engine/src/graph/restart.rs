@@ -8,6 +8,8 @@ use std::time::Duration;
 pub struct RestartStrategy {
     /// How often; `None` for as long as it does not fail in the same way again and again.
     pub attempts: Option<u32>,
+    /// Within which time these are counted.
+    pub interval: Duration,
     /// The first pause.
     pub pause: Duration,
     /// How many times as long as the one before each pause is.
@@ -22,6 +24,7 @@ impl Default for RestartStrategy {
     fn default() -> Self {
         Self {
             attempts: None,
+            interval: Duration::MAX,
             pause: Duration::from_millis(100),
             factor: 2,
             pause_max: Duration::from_secs(30),
@@ -40,6 +43,19 @@ impl RestartStrategy {
     /// Starts a job again so many times, after pauses of one length.
     #[must_use]
     pub fn fixed(attempts: u32, pause: Duration) -> Self {
-        Self { attempts: Some(attempts), pause, factor: 1, pause_max: pause, calm: Duration::MAX }
+        Self::failure_rate(attempts, Duration::MAX, pause)
+    }
+
+    /// Starts a job again so many times within any `interval`, after pauses of one length.
+    #[must_use]
+    pub fn failure_rate(attempts: u32, interval: Duration, pause: Duration) -> Self {
+        Self {
+            attempts: Some(attempts),
+            interval,
+            pause,
+            factor: 1,
+            pause_max: pause,
+            calm: Duration::MAX,
+        }
     }
 }

@@ -76,7 +76,6 @@ static KEYS: &[FlinkKey] = &[
     any("rest", PROCESSES),
     any("restart-strategy.exponential-delay.attempts-before-reset-backoff", PAUSES),
     any("restart-strategy.exponential-delay.jitter-factor", PAUSES),
-    any("restart-strategy.failure-rate", "there is no such strategy"),
     any("sql-client.display", SHOWN),
     any("sql-client.execution.max-table-result.rows", SHOWN),
     any("sql-client.execution.result-mode", SHOWN),

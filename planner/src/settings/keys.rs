@@ -35,6 +35,9 @@ pub(super) const SCHEDULER: &str = "jobmanager.scheduler";
 pub(super) const MAX_PARALLELISM: &str = "pipeline.max-parallelism";
 pub(super) const NAME: &str = "pipeline.name";
 pub(super) const RESTARTS: &str = "restart-strategy.type";
+pub(super) const RATE_FAILURES: &str = "restart-strategy.failure-rate.max-failures-per-interval";
+pub(super) const RATE_INTERVAL: &str = "restart-strategy.failure-rate.failure-rate-interval";
+pub(super) const RATE_PAUSE: &str = "restart-strategy.failure-rate.delay";
 pub(super) const FIRST_PAUSE: &str = "restart-strategy.exponential-delay.initial-backoff";
 pub(super) const PAUSE_FACTOR: &str = "restart-strategy.exponential-delay.backoff-multiplier";
 pub(super) const LONGEST_PAUSE: &str = "restart-strategy.exponential-delay.max-backoff";
@@ -114,6 +117,24 @@ pub(super) const KEYS: &[Key] = &[
         description: "after so long without a failure pauses are short again",
     },
     Key {
+        name: RATE_PAUSE,
+        default: "1 s",
+        kind: Kind::Duration,
+        description: "the pause before a job is started again where the strategy is failure-rate",
+    },
+    Key {
+        name: RATE_INTERVAL,
+        default: "1 min",
+        kind: Kind::Duration,
+        description: "within which time that strategy counts failures",
+    },
+    Key {
+        name: RATE_FAILURES,
+        default: "1",
+        kind: Kind::Number { min: 0, max: 1_000_000_000 },
+        description: "how many of them a job outlives",
+    },
+    Key {
         name: ATTEMPTS,
         default: "1",
         kind: Kind::Number { min: 0, max: 1_000_000_000 },
@@ -134,7 +155,14 @@ pub(super) const KEYS: &[Key] = &[
     Key {
         name: RESTARTS,
         default: "exponential-delay",
-        kind: Kind::OneOf(&["exponential-delay", "fixed-delay", "none", "off", "disable"]),
+        kind: Kind::OneOf(&[
+            "exponential-delay",
+            "failure-rate",
+            "fixed-delay",
+            "none",
+            "off",
+            "disable",
+        ]),
         description: "how a job goes on after a failure that may pass, such as a lost worker",
     },
     Key {
