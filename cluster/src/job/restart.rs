@@ -72,6 +72,11 @@ impl Restarts {
         Some(std::mem::replace(&mut self.pause, next))
     }
 
+    /// Learns that the next failure is not the job's: it counts for the strategy alone.
+    pub(crate) fn excuse(&mut self) {
+        self.same = 0;
+    }
+
     /// Learns that a checkpoint has been committed: the job gets on.
     pub(crate) fn progressed(&mut self) {
         (self.same, self.gets_on) = (0, true);
@@ -161,6 +166,16 @@ mod tests {
                 restarts.after(at(*n), &failure(ErrorKind::Retry, &format!("{text}{n}"))).is_some()
             };
             assert_eq!((0..20).take_while(goes_on).count(), expected);
+        }
+    }
+
+    #[test]
+    fn what_is_excused_may_last() {
+        let full = failure(ErrorKind::Retry, "disk is full");
+        let mut restarts = Restarts::new(RestartStrategy::default());
+        for now in 0..20 {
+            restarts.excuse();
+            assert!(restarts.after(at(now), &full).is_some());
         }
     }
 }

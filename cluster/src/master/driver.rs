@@ -5,6 +5,7 @@ mod storing;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -30,6 +31,9 @@ use crate::job::{
     JobState, Message, WorkerId,
 };
 use crate::logs::EVENTS;
+
+/// Time between two tries to write how a job has ended.
+const KEEP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What a job runs, and where its rows and checkpoints go.
 pub(super) struct JobRun {
@@ -235,7 +239,7 @@ impl Driver {
                     log_state(&self.job, state, failure.as_ref());
                     self.job.enter(state, failure, now);
                     if self.run.is_named && state == JobState::Running {
-                        self.lane_tasks.spawn(self.keep(self.job.describe()).map(Ok));
+                        self.lane_tasks.spawn(self.keep(self.job.describe()).map(|_| Ok(())));
                     }
                 }
             }
@@ -352,18 +356,36 @@ impl Driver {
             let error = failure.clone().map(Failure::text).unwrap_or_default();
             let state = state.name().to_owned();
             let told = client::Job { state, error, ended_ms: now, ..self.job.describe() };
-            self.keep(told).await;
+            if !self.keep(told).await {
+                tokio::spawn(keep_later(Arc::clone(&self.shared), Arc::clone(&self.job)));
+            }
         }
         self.job.enter(state, failure, now);
     }
 
-    /// Keeps what is told of the job for the next master.
-    fn keep(&self, told: client::Job) -> impl Future<Output = ()> + Send + 'static {
+    /// Keeps what is told of the job for the next master, and tells whether it could.
+    fn keep(&self, told: client::Job) -> impl Future<Output = bool> + Send + 'static {
         let files = Arc::clone(&self.shared.node.files);
         async move {
-            if let Err(error) = past_jobs::keep(&*files, &told).await {
-                tracing::warn!(job_id = told.id, %error, "the next master will not list the job");
+            let kept = past_jobs::keep(&*files, &told).await;
+            if let Err(error) = &kept {
+                tracing::warn!(job_id = told.id, %error, "the next master may not list the job");
             }
+            kept.is_ok()
+        }
+    }
+}
+
+/// Tries to keep how a job has ended until it is removed or runs anew: the store may be why it has.
+async fn keep_later(shared: Arc<Shared>, job: Arc<Job>) {
+    loop {
+        tokio::select! {
+        () = shared.jobs.resigned() => return,
+        () = shared.node.clock.sleep(KEEP_INTERVAL) => {}
+        }
+        let is_newest = shared.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
+        if !is_newest || past_jobs::keep(&*shared.node.files, &job.describe()).await.is_ok() {
+            return;
         }
     }
 }

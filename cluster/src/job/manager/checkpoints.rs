@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rainstorm_engine::Epoch;
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::time::Instant;
+use rainstorm_engine::{Epoch, ErrorKind};
 
 use super::{
     Effect, Failure, JobManager, JobState, Kept, Pending, Start, Storing, Trigger, WorkerId,
@@ -183,6 +183,12 @@ impl JobManager {
             // Worth saying even of a job that was cancelled: what is committed is not visible
             // until the job is restored.
             self.failure = Some(failure.clone());
+        }
+        if failure.kind != ErrorKind::Bug
+            && matches!(storing, Some(Storing::Claiming | Storing::SwingingHead))
+        {
+            // No job can run while `head` cannot be written: it waits for room as it does for slots.
+            self.restarts.excuse();
         }
         match (self.state, storing) {
             // Nobody needs it any more.
