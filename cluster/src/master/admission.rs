@@ -56,15 +56,7 @@ impl ScriptRun {
         let jobs = plans.iter().zip(1..).filter(|(plan, _)| is_durable(plan));
         let steps: Vec<_> = jobs.map(|(plan, number)| (number, plan.bounded)).collect();
         let numbers: Vec<_> = steps.iter().map(|(number, _)| *number).collect();
-        if self.from.is_some() && numbers.len() != 1 {
-            let jobs = numbers.len();
-            let text =
-                format!("a savepoint is of one job, and the script has {jobs} INSERTs apart");
-            return Err(invalid(text));
-        }
-        if let (Some(path), [number]) = (&self.from, &*numbers)
-            && let Some(epoch) = self.own_savepoint(path, *number, plans[number - 1]).await?
-        {
+        if let Some(epoch) = self.savepoint_as_checkpoint(plans, &steps).await? {
             (self.from, self.restore) = (None, Some(RestorePoint::Epoch(epoch)));
         }
         if !self.named || numbers.is_empty() {
@@ -93,6 +85,10 @@ impl ScriptRun {
         }
         for (number, point) in self.restore_points.clone() {
             if let Some(checkpoint) = self.checkpoint_at(number, point).await? {
+                // Others hear from the job itself.
+                if self.detached && !self.is_taken_up {
+                    self.check_fit(number, plans[number - 1], &checkpoint).await?;
+                }
                 self.restored.insert(number, checkpoint);
             }
         }
@@ -102,6 +98,45 @@ impl ScriptRun {
         self.first_to_end = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);
         self.durable_steps = numbers;
         Ok(())
+    }
+
+    /// Returns the epoch of the savepoint to start from, where the script is restored to it as to a checkpoint.
+    /// One of several steps knows no other way: the savepoint says nothing of the others.
+    async fn savepoint_as_checkpoint(
+        &self,
+        plans: &[&JobPlan],
+        steps: &[(usize, bool)],
+    ) -> Result<Option<Epoch>, Stop> {
+        let Some(path) = &self.from else { return Ok(None) };
+        if let [(number, _)] = steps {
+            return Ok(self.own_savepoint(path, *number, plans[number - 1]).await?);
+        }
+        let is_of =
+            |number: &usize| Path::from(path.as_str()).prefix_matches(&self.directory(*number));
+        if let Some(number) = steps.iter().map(|(number, _)| *number).find(is_of)
+            && let Some(epoch) = self.own_savepoint(path, number, plans[number - 1]).await?
+            && let point = RestorePoint::Epoch(epoch)
+            && self.begun_steps(point, steps).await?.get(&number) == Some(&point)
+        {
+            return Ok(Some(epoch));
+        }
+        Err(invalid(format!(
+            "a savepoint is of one job, and the script has {} INSERTs apart: \
+             it goes on only under its own name, from one of the step at which it stopped",
+            steps.len()
+        )))
+    }
+
+    /// Refuses a checkpoint of a step from which its job cannot go on.
+    async fn check_fit(
+        &self,
+        number: usize,
+        plan: &JobPlan,
+        checkpoint: &CheckpointRef,
+    ) -> Result<(), Error> {
+        let store = self.checkpoints(number);
+        let Some(held) = store.head().await? else { return Ok(()) };
+        restore::check(&plan.graph, &held.head, &store.manifest(checkpoint).await?)
     }
 
     /// Refuses a savepoint that does not fit. Returns its epoch where the job is restored to it as to any

@@ -68,9 +68,9 @@ async fn run(
     let planned = plan(shared, &request).await?;
     let mut script = ScriptRun::new(Arc::clone(shared), &request, &planned)?;
     let steps = planned.steps;
+    script.is_taken_up = taken_up.is_some();
     script.admit(&steps).await?;
     if request.detached {
-        script.is_taken_up = taken_up.is_some();
         let submission = taken_up.unwrap_or_else(|| unique_id().to_string());
         script.submission = script.named.then_some(submission);
         return script.detach(&request, steps, events).await;
@@ -92,7 +92,7 @@ pub(super) struct ScriptRun {
     /// Tells it from other scripts of its name, where it outlives its master.
     submission: Option<String>,
     /// Whether it has outlived one.
-    is_taken_up: bool,
+    pub(super) is_taken_up: bool,
     pub(super) restore: Option<RestorePoint>,
     /// Whether it starts from the beginning although its last run did not finish.
     pub(super) fresh: bool,
@@ -428,7 +428,7 @@ impl ScriptRun {
         format!("waiting for {slots} slot{plural}: no worker has joined {address}")
     }
 
-    fn directory(&self, number: usize) -> Path {
+    pub(super) fn directory(&self, number: usize) -> Path {
         Path::from("jobs").join(self.name.as_str()).join("steps").join(number.to_string())
     }
 
