@@ -112,14 +112,16 @@ impl Job {
     }
 
     /// Goes on as the job that another master has started, with what that told of it.
-    pub(super) fn adopts(&self, run: u64, told: Option<client::Job>) {
+    pub(super) fn adopts(&self, run: u64) {
+        self.seen().run = run;
+    }
+
+    /// Takes over its history from what an earlier master told of it.
+    pub(super) fn inherits(&self, told: client::Job) {
         let mut seen = self.seen();
-        seen.run = run;
-        if let Some(told) = told {
-            seen.started_ms = told.started_ms;
-            seen.restarts = told.restarts as usize;
-            seen.restart_causes = told.restart_causes.into();
-        }
+        seen.started_ms = told.started_ms;
+        seen.restarts = told.restarts as usize;
+        seen.restart_causes = told.restart_causes.into();
     }
 
     /// Tells whether its first attempt is still to be deployed, or adopted.

@@ -66,6 +66,11 @@ impl Jobs {
         self.past().iter().find(|job| job.id == id && is_inherited(job)).cloned()
     }
 
+    /// Tells whether an earlier master has seen a job finish.
+    pub(super) fn had_finished(&self, id: &str) -> bool {
+        self.past().iter().any(|job| job.id == id && job.state == JobState::Finished.name())
+    }
+
     /// Notes that what is left of a script of the last master does not go on, and why.
     pub(super) fn set_aside(&self, script: &str, error: &str) {
         for job in self.past().iter_mut().filter(|job| job.name == script && is_inherited(job)) {

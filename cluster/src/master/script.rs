@@ -218,6 +218,7 @@ impl ScriptRun {
                 continue;
             }
             let step = match step {
+                Step::Job(plan) if plan.bounded && self.is_behind(number) => continue,
                 Step::Job(plan) if is_durable(&plan) && !plan.bounded => {
                     let begun = self.begin(number, *plan, events);
                     let begun = alongside(&mut beside, begun).await?;
@@ -243,6 +244,13 @@ impl ScriptRun {
             kept_epoch: kept.map_or(0, |checkpoint| checkpoint.epoch),
             ..JobStarted::default()
         }
+    }
+
+    /// Tells whether the last master has finished a step's job and got on: it stays listed as it ended.
+    fn is_behind(&self, number: usize) -> bool {
+        self.is_taken_up
+            && self.restored.keys().any(|later| *later > number)
+            && self.shared.jobs.had_finished(self.job_ids[number - 1].as_str())
     }
 
     /// Tells whether a step does nothing but show rows to nobody.

@@ -27,8 +27,13 @@ impl Driver {
             let (held, mut prepared) =
                 prepare(&shared, &sinks, &store, &graph, &config, last.as_ref()).await?;
             prepared.homes = homes(&shared, &prepared);
+            if last.is_some()
+                && let Some(told) = shared.jobs.inherited(job.id.as_str())
+            {
+                job.inherits(told);
+            }
             if let Some(last) = last.filter(|_| prepared.adopted.is_some()) {
-                job.adopts(last.record.run, shared.jobs.inherited(job.id.as_str()));
+                job.adopts(last.record.run);
             }
             if let Some(manifest) = &prepared.restored {
                 job.committed(manifest.checkpoint.epoch, shared.node.clock.now_ms());
