@@ -111,7 +111,7 @@ impl Job {
         self.seen().run
     }
 
-    /// Goes on as the job that another master has started, with what that told of it.
+    /// Goes on as the job that another master has started.
     pub(super) fn adopts(&self, run: u64) {
         self.seen().run = run;
     }

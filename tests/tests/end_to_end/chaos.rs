@@ -64,6 +64,11 @@ async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
     let faults = from_environment("RAINSTORM_CHAOS_FAULTS", FAULTS);
     let now_ms = SystemClock.now_ms().unsigned_abs();
     let seed = from_environment("RAINSTORM_CHAOS_SEED", now_ms % 1_000_000);
+    // Before, for a run that hangs.
+    #[expect(clippy::print_stderr, reason = "the harness captures nothing")]
+    {
+        eprintln!("RAINSTORM_CHAOS_SEED={seed}");
+    }
     let outcome = check(faults, &mut StdRng::seed_from_u64(seed)).await;
     outcome.map_err(|failed| {
         let message = failed.message().unwrap_or_default();

@@ -390,11 +390,35 @@ async fn another_job_starts_from_a_savepoint() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_starts_from_its_own_savepoint_takes_back_what_came_after() {
+    goes_back_to_own_savepoint("", "own").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_goes_on_from_the_savepoint_of_its_second_step() {
+    let first = "CREATE TABLE b (n INT) WITH ('connector' = 'blackhole'); INSERT INTO b VALUES (1); SELECT 1;";
+    goes_back_to_own_savepoint(first, "own-2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_checkpoint_that_does_not_fit_is_refused_to_whoever_submits() {
     let testbed = Testbed::start().await;
-    let own = |rate| ExecuteRequest { job_name: "own".into(), ..script(&numbers(3000, rate)) };
+    let own = |text: &str| ExecuteRequest { job_name: "own".into(), ..script(text) };
+    let text = numbers(10, 1_000_000);
+    assert!(testbed.run(own(&text)).await.finished);
+    let other = with(own(&text), &[("pipeline.max-parallelism", "7")]);
+    let again = ExecuteRequest { detached: true, restore: Some(Restore::default()), ..other };
+    let message = testbed.run(again).await.failed.expect("refused").message;
+    assert!(message.contains("does not fit the query"), "{message}");
+    testbed.cluster.stop().await;
+}
+
+async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
+    let testbed = Testbed::start().await;
+    let text = |rate| format!("{steps_before}{}", numbers(3000, rate));
+    let own = |rate| ExecuteRequest { job_name: "own".into(), ..script(&text(rate)) };
     let save = async {
         loop {
-            let request = SavepointRequest { job_id: "own".into() };
+            let request = SavepointRequest { job_id: job.into() };
             match testbed.cluster.client().savepoint(request).await {
                 Ok(reply) => break reply.into_inner().path,
                 Err(status) => assert!(status.message().contains("no job"), "{status}"),
