@@ -139,7 +139,7 @@ impl Simulation {
         self.after(&format!("{worker}>"), What::Deliver(message));
     }
 
-    /// Hands effects over: those for a worker in its lane, those for the store in any order.
+    /// Hands effects over: those for a worker in its lane, some twice, those for the store in any order.
     fn perform_later(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             let _ = writeln!(self.trace, "{} {effect:?}", self.now);
@@ -151,6 +151,9 @@ impl Simulation {
                 | Effect::Release(worker, ..) => format!(">{worker}"),
                 _ => String::new(),
             };
+            if !lane.is_empty() && self.fault() {
+                self.after(&lane, What::Perform(self.run, effect.clone()));
+            }
             self.after(&lane, What::Perform(self.run, effect));
         }
     }
@@ -167,10 +170,14 @@ impl Simulation {
                 assert_eq!(before, None, "manifest names are never used twice");
                 self.after("", What::Answer(run, Message::ManifestWritten));
             }
-            Effect::SwingHead(..) | Effect::ClaimAttempt(..)
-                if store_fails || self.versions[&run] != self.head_version =>
-            {
+            Effect::SwingHead(..) | Effect::ClaimAttempt(..) if store_fails => {
                 self.after("", What::Answer(run, failed));
+            }
+            Effect::SwingHead(..) | Effect::ClaimAttempt(..)
+                if self.versions[&run] != self.head_version =>
+            {
+                let refusal = Failure::new(ErrorKind::Invalid, "the job was taken over");
+                self.after("", What::Answer(run, Message::StoreFailed(refusal)));
             }
             Effect::ClaimAttempt(attempt, graph, _) => {
                 self.claimed = Some((Generation(self.head.generation), attempt, graph));
@@ -182,6 +189,9 @@ impl Simulation {
             }
             Effect::SwingHead(checkpoint, _) => {
                 assert!(self.manifests.contains_key(&checkpoint), "the manifest comes first");
+                if !self.sink.overwrites {
+                    self.check_nothing_is_lost(&self.manifests[&checkpoint]);
+                }
                 assert_eq!(checkpoint.generation, self.head.generation);
                 let epochs = self.head.checkpoints.iter().map(|kept| kept.epoch);
                 assert!(epochs.max().unwrap_or(0) < checkpoint.epoch, "epochs rise");
@@ -272,12 +282,14 @@ impl Simulation {
         }
     }
 
-    /// Has something happen to the job while it runs: it loses workers, is to move or is cancelled.
+    /// Has something happen to the job while it runs: workers go, return and join, it is to move or is cancelled.
     fn interfere(&mut self) {
         let rescaled = graph(self.random.random_range(1..5));
         let messages = [
             Message::WorkerLost(WorkerId::new("w1")),
             Message::WorkerLeaves(WorkerId::new("w0")),
+            workers(3),
+            workers(5),
             Message::Savepoint,
             Message::Rescale(PlannedGraph(rescaled)),
             Message::Cancel,
@@ -310,17 +322,12 @@ impl Simulation {
         let parallelism = self.random.random_range(1..5);
         let graph = claimed.map_or_else(|| graph(parallelism), |(.., graph)| graph.0);
         let mut job = JobManager::start(config, graph, self.instant(), &mut effects);
-        let workers = (0..3).map(|n| WorkerSlots {
-            worker: WorkerId::new(&format!("w{n}")),
-            slots: 1,
-            used: 0,
-        });
-        let workers = Message::Workers(workers.collect());
-        self.after("", What::Answer(self.run, workers));
+        self.after("", What::Answer(self.run, workers(3)));
         self.interfere();
         loop {
             self.perform_later(std::mem::take(&mut effects));
             if job.state().is_end() {
+                self.check_stays_ended(&mut job);
                 return Some(job.state());
             }
             if abandoned_at.is_some_and(|at| at <= self.now) {
@@ -347,6 +354,28 @@ impl Simulation {
                 }
             }
         }
+    }
+
+    /// Has a job that has ended hear all that is still on its way.
+    fn check_stays_ended(&self, job: &mut JobManager) {
+        let (end, mut effects) = (job.state(), Vec::new());
+        for Event(_, _, what) in &self.events {
+            if let What::Deliver(message) = what {
+                job.handle_message(self.instant(), message.clone(), &mut effects);
+            }
+        }
+        job.handle_message(self.instant(), workers(5), &mut effects);
+        job.handle_timeout(self.instant() + Duration::from_hours(1), &mut effects);
+        assert_eq!((job.state(), effects), (end, vec![]), "nothing happens after the end");
+    }
+
+    /// Checks that the table, with what a checkpoint is to add, has just the rows that were read until then.
+    fn check_nothing_is_lost(&self, manifest: &Manifest) {
+        let splits = manifest.sources.values().flat_map(|source| &source.splits);
+        let read: usize =
+            splits.map(|state| state.split.position.parse::<usize>().expect("position")).sum();
+        let ready: usize = manifest.committables().values().map(Vec::len).sum();
+        assert_eq!(self.sink.rows().len() + ready, read, "{:?}", manifest.checkpoint);
     }
 
     /// Runs the job until it is finished, then checks what was published.
@@ -378,6 +407,11 @@ impl Simulation {
         assert_eq!(rows, expected, "seed {seed}: rows are published exactly once");
         simulation.trace
     }
+}
+
+fn workers(count: usize) -> Message {
+    let slots = |n| WorkerSlots { worker: WorkerId::new(&format!("w{n}")), slots: 1, used: 0 };
+    Message::Workers((0..count).map(slots).collect())
 }
 
 #[test]

@@ -96,7 +96,7 @@ impl Simulation {
         let Trigger { epoch, committed } = trigger;
         let fails = self.fault();
         let Some(tasks) = self.workers.get_mut(worker) else { return };
-        if tasks.attempt != Some(attempt) {
+        if tasks.attempt != Some(attempt) || tasks.triggered >= epoch {
             return;
         }
         tasks.triggered = epoch;
