@@ -244,7 +244,7 @@ impl Operator for RunningAggregate {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        self.buffer.iter().try_for_each(|buffer| buffer.write(writer))?;
+        self.buffer.iter_mut().try_for_each(|buffer| buffer.write(writer))?;
         if self.is_over || self.counts.len() == 0 {
             return self.table.save_nothing(writer);
         }

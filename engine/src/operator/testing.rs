@@ -268,7 +268,7 @@ impl Harness {
 
     /// Takes a snapshot and returns how many rows were written for it.
     pub(crate) fn delta_rows(&mut self) -> usize {
-        let before = self.saved.len();
+        let before = self.saved.iter().filter(|table| table.kind != StateKind::Full).count();
         self.snapshot();
         let deltas = self.saved[before..]
             .iter()

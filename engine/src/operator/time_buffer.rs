@@ -13,6 +13,7 @@ use super::window::milliseconds;
 use crate::graph::SortKey;
 use crate::hash::key_group;
 use crate::held::held_bytes;
+use crate::state::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
 use crate::{Error, Result, views};
@@ -27,6 +28,7 @@ pub(super) struct TimeBuffer {
     /// The time, and what breaks ties before the other columns do.
     order_by: Vec<SortKey>,
     runs: Vec<Run>,
+    slots: RowSlots,
     pub(super) lateness: Lateness,
     key_group_count: u16,
 }
@@ -35,6 +37,7 @@ struct Run {
     rows: RecordBatch,
     times: TimestampMillisecondArray,
     bytes: usize,
+    first_slot: u64,
 }
 
 impl Run {
@@ -54,6 +57,7 @@ impl TimeBuffer {
         Some(Self {
             order_by: order_by.to_vec(),
             runs: Vec::new(),
+            slots: RowSlots::default(),
             lateness,
             key_group_count: context.key_group_count,
         })
@@ -74,6 +78,7 @@ impl TimeBuffer {
             self.runs.push(Run {
                 times: milliseconds(rows.column(self.lateness.time))?,
                 bytes: held_bytes(&rows),
+                first_slot: self.slots.issue(rows.num_rows()),
                 rows,
             });
         }
@@ -96,6 +101,8 @@ impl TimeBuffer {
             let count = run.count_until(until);
             let rest = run.rows.num_rows() - count;
             due.push(run.rows.slice(0, count));
+            self.slots.release(run.first_slot..run.first_slot + count as u64);
+            run.first_slot += count as u64;
             (run.rows, run.times) = (run.rows.slice(count, rest), run.times.slice(count, rest));
         }
         self.runs.retain(|run| run.rows.num_rows() > 0);
@@ -120,15 +127,15 @@ impl TimeBuffer {
         )
     }
 
-    pub(super) fn write(&self, writer: &mut StateWriter) -> Result<()> {
-        for Run { rows, .. } in &self.runs {
+    pub(super) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
+        let (void, unsaved) = self.slots.take();
+        writer.tombstones(NAME, VERSION, &void)?;
+        for Run { rows, first_slot, .. } in self.runs.iter().filter(|run| run.first_slot >= unsaved)
+        {
             let hashes = hash_keys(rows, &self.lateness.keys)?.into_iter();
-            writer.keyed(
-                NAME,
-                VERSION,
-                rows.clone(),
-                hashes.map(|hash| key_group(hash, self.key_group_count)).collect(),
-            )?;
+            let groups = hashes.map(|hash| key_group(hash, self.key_group_count)).collect();
+            let slots = (*first_slot..).take(rows.num_rows()).collect();
+            writer.delta(NAME, VERSION, rows.clone(), groups, slots)?;
         }
         self.lateness.passed.write(writer)
     }

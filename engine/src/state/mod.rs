@@ -108,21 +108,6 @@ impl StateWriter {
         Self { subtask: subtask as u32, tables: Vec::new(), hold }
     }
 
-    /// Adds a full keyed table; `key_groups` has one entry per row.
-    ///
-    /// # Errors
-    /// `Memory` where it is over the budget.
-    pub fn keyed(
-        &mut self,
-        name: &str,
-        version: u16,
-        rows: RecordBatch,
-        key_groups: Vec<u16>,
-    ) -> Result<()> {
-        debug_assert_eq!(rows.num_rows(), key_groups.len(), "one key group per row");
-        self.push(name, version, StateKind::Full, rows, Some(key_groups))
-    }
-
     /// Adds a full list, which is handed to every subtask on restore.
     ///
     /// # Errors

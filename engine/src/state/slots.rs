@@ -17,6 +17,16 @@ use crate::{Error, Result};
 pub(crate) struct SlotSet(Vec<Range<u64>>);
 
 impl SlotSet {
+    fn of(mut all: Vec<Range<u64>>) -> Self {
+        // A stable sort merges two runs in one pass.
+        all.sort_by_key(|slots| slots.start);
+        let mut set = Self::default();
+        for slots in all {
+            set.push(slots);
+        }
+        set
+    }
+
     /// Adds slots that do not begin before the last ones did.
     pub(super) fn push(&mut self, slots: Range<u64>) {
         match self.0.last_mut() {
@@ -46,11 +56,7 @@ impl SlotSet {
         let added = numbers(rows.columns().first())?.iter().zip(numbers(rows.columns().last())?);
         let mut all = std::mem::take(&mut self.0);
         all.extend(added.map(|(first, count)| *first..first.saturating_add(*count)));
-        // A stable sort merges two runs in one pass.
-        all.sort_by_key(|slots| slots.start);
-        for slots in all {
-            self.push(slots);
-        }
+        *self = Self::of(all);
         Ok(())
     }
 }
@@ -109,6 +115,40 @@ impl ChangedSlots {
         void.push(present.end..saved.end);
         ids.extend((saved.end.max(present.start)..present.end).map(id));
         (void, ids)
+    }
+}
+
+/// The slots of rows that never change while they wait: each is written once, and voided once.
+#[derive(Debug, Default)]
+pub(crate) struct RowSlots {
+    next: u64,
+    /// The first slot that the last snapshot did not have.
+    unsaved: u64,
+    void: Vec<Range<u64>>,
+}
+
+impl RowSlots {
+    /// Returns the first of the slots for new rows.
+    pub(crate) fn issue(&mut self, rows: usize) -> u64 {
+        let first = self.next;
+        self.next += rows as u64;
+        first
+    }
+
+    /// Notes that rows are gone, which were issued together.
+    #[inline]
+    pub(crate) fn release(&mut self, slots: Range<u64>) {
+        if slots.start < self.unsaved {
+            self.void.push(slots);
+        }
+    }
+
+    /// Returns the slots whose saved rows are void, and the slot from which rows are to be saved.
+    pub(crate) fn take(&mut self) -> (SlotSet, u64) {
+        (
+            SlotSet::of(std::mem::take(&mut self.void)),
+            std::mem::replace(&mut self.unsaved, self.next),
+        )
     }
 }
 

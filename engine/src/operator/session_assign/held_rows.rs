@@ -8,6 +8,7 @@ use arrow::datatypes::SchemaRef;
 
 use crate::hash::{hash_columns, key_group};
 use crate::held::held_bytes;
+use crate::state::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::views::compact;
 use crate::{Error, Result};
@@ -28,6 +29,7 @@ pub(super) struct HeldRows {
     keys: Vec<usize>,
     batches: BTreeMap<u32, HeldBatch>,
     next_batch: u32,
+    slots: RowSlots,
     bytes: usize,
 }
 
@@ -35,6 +37,7 @@ struct HeldBatch {
     rows: RecordBatch,
     links: Vec<Link>,
     held_rows: usize,
+    first_slot: u64,
     bytes: usize,
 }
 
@@ -50,7 +53,14 @@ enum Link {
 impl HeldRows {
     /// Starts without rows.
     pub(super) fn new(schema: SchemaRef, keys: Vec<usize>) -> Self {
-        Self { schema, keys, batches: BTreeMap::new(), next_batch: 0, bytes: 0 }
+        Self {
+            schema,
+            keys,
+            batches: BTreeMap::new(),
+            next_batch: 0,
+            slots: RowSlots::default(),
+            bytes: 0,
+        }
     }
 
     /// Takes a batch, of which each row is to be [held](Self::hold) or is not there.
@@ -61,7 +71,8 @@ impl HeldRows {
         let links = vec![Link::Gone; rows.num_rows()];
         let bytes = held_bytes(&rows) + links.capacity() * size_of::<Link>();
         self.bytes += bytes;
-        self.batches.insert(number, HeldBatch { rows, links, held_rows: 0, bytes });
+        let first_slot = self.slots.issue(links.len());
+        self.batches.insert(number, HeldBatch { rows, links, held_rows: 0, first_slot, bytes });
         number
     }
 
@@ -121,6 +132,8 @@ impl HeldRows {
         for place in places {
             let Some(batch) = self.batches.get_mut(&place.batch) else { continue };
             batch.links[place.row as usize] = Link::Gone;
+            let slot = batch.first_slot + u64::from(place.row);
+            self.slots.release(slot..slot + 1);
             batch.held_rows -= 1;
             if batch.held_rows == 0 {
                 self.drop(place.batch);
@@ -128,9 +141,12 @@ impl HeldRows {
         }
     }
 
-    /// Writes the rows that are held.
-    pub(super) fn write(&self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
-        for HeldBatch { rows, links, .. } in self.batches.values() {
+    /// Writes which rows have gone since the last time, and those that have come and are still held.
+    pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
+        let (void, unsaved) = self.slots.take();
+        writer.tombstones(NAME, VERSION, &void)?;
+        let new = self.batches.values().filter(|batch| batch.first_slot >= unsaved);
+        for HeldBatch { rows, links, first_slot, .. } in new {
             let is_held: BooleanArray =
                 links.iter().map(|link| Some(*link != Link::Gone)).collect();
             let rows = filter_record_batch(rows, &is_held)
@@ -142,7 +158,8 @@ impl HeldRows {
                 hash_columns(&keys, &mut hashes)?;
             }
             let groups = hashes.iter().map(|hash| key_group(*hash, key_groups)).collect();
-            writer.keyed(NAME, VERSION, rows, groups)?;
+            let slots = is_held.values().set_indices().map(|row| first_slot + row as u64).collect();
+            writer.delta(NAME, VERSION, rows, groups, slots)?;
         }
         Ok(())
     }

@@ -73,6 +73,17 @@ fn open_sessions_go_on_after_a_restore_at_another_parallelism() {
     }
 }
 
+#[test]
+fn a_row_is_written_once_however_long_it_waits() {
+    let mut test = sessions(vec![0]);
+    test.rows("+ 1 100 0\n + 2 50 1\n + 1 101 2");
+    assert_eq!(test.delta_rows(), 3);
+    test.rows("+ 3 55 3\n + 1 102 4");
+    test.watermark(70);
+    assert_eq!(test.delta_rows(), 1);
+    assert_eq!(test.delta_rows(), 0);
+}
+
 /// Cuts sorted times of one key into sessions.
 fn expected(rows: &[(i64, i64)]) -> Vec<String> {
     let mut lines = Vec::new();
@@ -109,8 +120,8 @@ proptest! {
             let least = later.iter().map(|row| row.1).min().unwrap_or(0);
             test.watermark(least - 1);
             found.extend(test.lines());
+            let state = test.snapshot();
             if *restores {
-                let state = test.snapshot();
                 test = test.restored(&state, 0, 1);
             }
             rest = later;
