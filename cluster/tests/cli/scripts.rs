@@ -114,6 +114,21 @@ async fn rows_that_were_left_out_are_told_at_the_end() {
 }
 
 #[tokio::test]
+async fn changes_that_do_not_fit_are_told_at_the_end() {
+    let script = "CREATE TABLE changes (k INT, n INT) WITH ('connector' = 'filesystem',
+           'path' = 'changes.csv', 'format' = 'csv', 'changelog.column' = 'op');
+         CREATE TABLE kept (k INT PRIMARY KEY NOT ENFORCED, n INT) WITH ('connector' = 'filesystem',
+           'path' = 'kept', 'format' = 'csv', 'changelog.column' = 'op', 'changelog.mode' = 'upsert');
+         INSERT INTO kept SELECT k, n FROM changes;";
+    let rows = "op,k,n\n+I,1,1\n+I,1,2\n-D,2,3\n";
+    let place = directory(&[("keep.sql", script), ("changes.csv", rows)]);
+    let ran = run(place.path(), &["run", "keep.sql"]).await;
+    for told in ["1 retraction had no row to take back", "1 key had several rows"] {
+        assert!(ran.stderr.contains(told), "{}", ran.stderr);
+    }
+}
+
+#[tokio::test]
 async fn statements_of_standard_input_run_as_they_come() {
     let place = directory(&[]);
     let mut child = rainstorm(place.path(), &["sql", "--format", "csv"]);
