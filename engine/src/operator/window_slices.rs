@@ -5,16 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
-
 use arrow::datatypes::{DataType, Int64Type};
 
 use super::aggregate::Arguments;
 use super::partial_groups::{Grouping, PartialGroups, part};
 use super::window::{RowSelection, Span, divide_by_span};
-use crate::state::lists::{Lists, Saved};
-
 use crate::hash::{hash_columns, key_group};
 use crate::held::held_bytes;
+use crate::state::lists::{Lists, Saved};
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
 
@@ -375,7 +373,7 @@ mod tests {
     fn large_parts_are_written_as_they_are_and_come_back_with_the_small_ones() {
         let grouping = || Grouping::new(&[0], &[], &schema("k:int")).expect("a grouping");
         let mut slices = Slices::new(grouping());
-        let sizes = [10, 20_000, 30, 9_000];
+        let sizes = [60_000, 50_000, 30, 10];
         let span = |index: usize| Span { end: index as i64 * 10 + 10, start: index as i64 * 10 };
         for (index, size) in sizes.into_iter().enumerate() {
             let keys = Arc::new(Int64Array::from_iter_values(0..size));
@@ -386,13 +384,13 @@ mod tests {
         let tables = writer.finish().0;
         assert_eq!(
             tables.iter().map(|it| it.rows.num_rows()).collect::<Vec<_>>(),
-            [20_000, 9_000, 40]
+            [60_000, 50_000, 40]
         );
         let shared = |table: &crate::state::StateTable| {
             let part = &slices.by_span[&span(1)].parts[0];
             table.rows.column(SPAN_COLUMNS).to_data().ptr_eq(&part.column(0).to_data())
         };
-        assert!(shared(&tables[0]), "the state's own memory");
+        assert!(shared(&tables[1]), "the state's own memory");
         let mut restored = Slices::new(grouping());
         restored.restore(&StateReader::new(tables, 0..256)).expect("is read");
         for (index, size) in sizes.into_iter().enumerate() {
