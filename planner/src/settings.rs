@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_engine::graph::{JobSettings, RestartStrategy};
-
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::keys::PARALLELISM_MAX;

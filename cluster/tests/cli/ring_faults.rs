@@ -1,10 +1,10 @@
 //! The writers of [`crate::faults`], with its settings, while nodes that have chunks die, stand still, come and go.
 
-use futures::TryStreamExt as _;
-use rainstorm_engine::time::{Clock as _, SystemClock};
 use std::time::Duration;
 
+use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
+use rainstorm_engine::time::{Clock as _, SystemClock};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -10,7 +10,6 @@ use object_store::{
     MultipartId, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutPayload, PutResult,
     Result, UploadPart,
 };
-
 use rainstorm_proto::files as proto;
 use rainstorm_proto::files::put_request::Part;
 use tokio::sync::watch;
@@ -18,7 +17,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::remote::{RemoteStore, bad_answer, etag_of};
 use crate::fs::chunks::holders::CONCURRENT_CHUNKS;
-
 use crate::fs::records::record::{ChunkList, ChunkRef};
 use crate::fs::upload::{Cut, Cutter};
 

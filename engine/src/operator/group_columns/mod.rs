@@ -20,19 +20,13 @@ mod window_distinct;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use accumulated::Accumulated;
 use arrow::array::{Array as _, ArrayRef, AsArray, Int64Array, ListArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::take_arrays;
 use arrow::datatypes::{
     DataType, Decimal128Type, Field, Fields, Float64Type, Int32Type, Int64Type, SchemaRef,
 };
-
-use super::aggregate::{Aggregate, Arguments};
-use crate::function::aggregate_name;
-use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
-use crate::state::pages::Pages;
-use crate::{Error, Result};
-use accumulated::Accumulated;
 use count::Count;
 use distinct::Distinct;
 use edge::Edge;
@@ -42,6 +36,12 @@ use moments::{Moments, Statistic};
 use ordered::Ordered;
 use recomputed::Recomputed;
 use values::{Natives, RowValues, Values};
+
+use super::aggregate::{Aggregate, Arguments};
+use crate::function::aggregate_name;
+use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
+use crate::state::pages::Pages;
+use crate::{Error, Result};
 pub(super) use window_distinct::WindowDistinct;
 
 /// One aggregate of all groups. Ids are below what it was last [grown](Self::grow) to.
