@@ -17,6 +17,7 @@ mod rewrite;
 mod scope;
 mod star;
 mod system;
+mod using;
 mod window;
 
 use std::collections::BTreeSet;
@@ -290,6 +291,7 @@ impl<'a> Resolver<'a> {
         self.expressions(&mut select.qualify, &scope);
         self.expressions(&mut select.sort_by, &scope);
         if let Some(order_by) = order_by {
+            scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
             self.expressions(order_by, &scope);
             if select.distinct.is_some() {
                 output::order_by_selected(&select.projection, order_by);
@@ -301,7 +303,13 @@ impl<'a> Resolver<'a> {
     fn select_item(&mut self, item: &mut SelectItem, scope: &Scope<'_>, columns: &mut Columns) {
         match item {
             SelectItem::UnnamedExpr(expr) => {
-                let text = output::written(expr);
+                let text = match &*expr {
+                    // A key of FULL JOIN … USING becomes a call.
+                    Expr::Identifier(name) if let Some(column) = scope.find(&name.value).one() => {
+                        column.name.clone()
+                    }
+                    other => output::written(other),
+                };
                 let data_type = self.typed_expression(expr, scope);
                 // A field is named after itself, other expressions after what was written.
                 let alias = match &*expr {
@@ -322,6 +330,9 @@ impl<'a> Resolver<'a> {
                     let (expr, alias) = (expr.clone(), Ident::with_quote('`', alias));
                     *item = SelectItem::ExprWithAlias { expr, alias };
                 }
+            }
+            SelectItem::Wildcard(star) if !scope.keys.is_empty() => {
+                self.errors.push(using::unspelled(star.wildcard_token.0.span));
             }
             SelectItem::ExprWithAlias { expr, alias } => {
                 let data_type = self.typed_expression(expr, scope);

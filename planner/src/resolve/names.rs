@@ -17,9 +17,11 @@ use crate::visit::visit_expressions;
 /// subqueries alone that look one query out.
 const MAX_LEVEL: usize = 1;
 
-/// Writes a column that USING has made of several as that of the first: DataFusion finds them all in
-/// conditions.
+/// Writes a column that USING has made of several in terms of these: DataFusion finds them all in conditions.
 pub(super) fn of_merged(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
+    if let Some(key) = scope.keys.iter().rfind(|key| key.name == name.value) {
+        return key.value(scope, name.span);
+    }
     let relation = scope.merged_from(&name.value)?.to_owned();
     let relation = Ident { value: relation, ..name.clone() };
     Some(Expr::CompoundIdentifier(vec![relation, name.clone()]))

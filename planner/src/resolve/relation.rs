@@ -10,7 +10,7 @@ use sqlparser::tokenizer::Span;
 use super::expression::WINDOW_FUNCTIONS;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
 use super::star::{self, Shown};
-use super::{MAX_VIEW_DEPTH, Resolver, system};
+use super::{MAX_VIEW_DEPTH, Resolver, system, using};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::hint;
@@ -30,14 +30,14 @@ impl Resolver<'_> {
         let mut shown = self.table_factor(&mut table.relation, scope);
         for join in &mut table.joins {
             let right = self.table_factor(&mut join.relation, scope);
-            self.no_outer_using(&join.join_operator, join.relation.span());
+
             if let Some(constraint) = constraint(&mut join.join_operator) {
                 self.join_constraint(constraint, scope);
             }
             if let JoinOperator::AsOf { match_condition, .. } = &mut join.join_operator {
                 self.expressions(match_condition, scope);
             }
-            shown = star::of_join(&mut join.join_operator, shown, right);
+            shown = self.joined(join, shown, right, scope);
         }
         if !table.joins.is_empty() {
             let joined = table.joins.iter_mut().map(|join| &mut join.relation);
@@ -46,26 +46,6 @@ impl Resolver<'_> {
             }
         }
         shown
-    }
-
-    /// Refuses USING where the key is that of the right side, or of either: DataFusion takes the
-    /// left one.
-    fn no_outer_using(&mut self, operator: &JoinOperator, span: Span) {
-        let (kind, constraint) = match operator {
-            JoinOperator::Right(constraint) | JoinOperator::RightOuter(constraint) => {
-                ("RIGHT", constraint)
-            }
-            JoinOperator::FullOuter(constraint) => ("FULL", constraint),
-            _ => return,
-        };
-        let what = match constraint {
-            JoinConstraint::Using(_) => format!("{kind} JOIN … USING"),
-            JoinConstraint::Natural => format!("NATURAL {kind} JOIN"),
-            JoinConstraint::On(_) | JoinConstraint::None => return,
-        };
-        let message = format!("{what} is not supported");
-        let error = SqlError::at(SqlErrorCode::Unsupported, span, message);
-        self.errors.push(error.with_help("write ON a.k = b.k, and COALESCE(a.k, b.k)"));
     }
 
     fn join_constraint(&mut self, constraint: &mut JoinConstraint, scope: &mut Scope<'_>) {
@@ -119,6 +99,7 @@ impl Resolver<'_> {
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let mut inner = Scope { outer: scope.outer, ..Scope::default() };
                 self.table_with_joins(table_with_joins, &mut inner);
+                self.errors.extend((!inner.keys.is_empty()).then(|| using::unspelled(span)));
                 let mut columns = Columns::default();
                 inner.relations.iter().for_each(|relation| columns.extend(&relation.columns));
                 (None, columns, alias)

@@ -115,6 +115,8 @@ pub(super) struct Scope<'a> {
     pub(super) aliases: Columns,
     /// Whether a join has merged columns of one name.
     pub(super) merged: bool,
+    /// Those of them that DataFusion does not hear of, the latest last.
+    pub(super) keys: Vec<Shown>,
     /// The scope of the query around this one.
     pub(super) outer: Option<&'a Scope<'a>>,
 }
@@ -171,7 +173,9 @@ impl Scope<'_> {
     ) -> Match<'s> {
         let Some(first) = found.next() else { return Match::None };
         let others: Vec<_> = found.collect();
-        if others.is_empty() || self.merged {
+        let is_merged =
+            || self.merged && self.shown.iter().filter(|it| it.name == first.1.name).count() < 2;
+        if others.is_empty() || is_merged() {
             return Match::One(first.1);
         }
         let qualified = |(relation, column): (&RelationScope, &OutputColumn)| {
@@ -189,6 +193,11 @@ impl Scope<'_> {
                 relation.qualifier.as_ref().is_some_and(|known| known.eq_ignore_ascii_case(name))
             })
         })
+    }
+
+    /// Tells whether every column can be named here.
+    pub(super) fn is_known(&self) -> bool {
+        !self.is_open() && self.relations.iter().all(|relation| relation.qualifier.is_some())
     }
 
     /// Tells whether binding may know columns that are not known here.

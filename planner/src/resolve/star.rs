@@ -1,29 +1,46 @@
 //! What `*` stands for: the columns of a FROM clause, in SQL's order.
 
-use sqlparser::ast::{Ident, JoinConstraint, JoinOperator, ObjectNamePart};
+use sqlparser::ast::{Expr, Ident, JoinConstraint, JoinOperator, ObjectNamePart, SelectItem};
 use sqlparser::tokenizer::Span;
-
-use sqlparser::ast::{Expr, SelectItem};
 
 use super::relation::constraint;
 use super::scope::{RelationScope, Scope};
+use crate::parse::call;
 
 /// A column that `*` gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Shown {
-    /// The index of its relation in the scope.
-    relation: usize,
-    name: String,
+    /// The index of its relation in the scope. A key of FULL JOIN … USING has several, and the first value that they have.
+    pub(super) relations: Vec<usize>,
+    pub(super) name: String,
+}
+
+impl Shown {
+    /// Returns its value; `None` where a relation has no name.
+    pub(super) fn value(&self, scope: &Scope<'_>, span: Span) -> Option<Expr> {
+        let columns =
+            self.relations.iter().map(|index| named(&scope.relations[*index], &self.name, span));
+        let mut columns = columns.collect::<Option<Vec<_>>>()?;
+        if columns.len() == 1 { columns.pop() } else { Some(call("coalesce", columns, span)) }
+    }
+
+    fn item(&self, scope: &Scope<'_>, span: Span) -> Option<SelectItem> {
+        let expr = self.value(scope, span)?;
+        Some(match self.relations.len() {
+            1 => SelectItem::UnnamedExpr(expr),
+            _ => SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('`', &self.name) },
+        })
+    }
 }
 
 /// Returns all columns of a relation, the one at `index` of its scope.
 pub(super) fn of_relation(index: usize, relation: &RelationScope) -> Vec<Shown> {
     let names = relation.columns.names();
-    names.map(|name| Shown { relation: index, name: name.to_owned() }).collect()
+    names.map(|name| Shown { relations: vec![index], name: name.to_owned() }).collect()
 }
 
-/// Returns the columns of a join. Those that USING or NATURAL makes one come first, from the left
-/// side; a semi or anti join shows only one of its sides.
+/// Returns the columns of a join. Those that USING or NATURAL makes one come first, from the sides
+/// whose rows are kept; a semi or anti join shows only one of its sides.
 pub(super) fn of_join(
     operator: &mut JoinOperator,
     left: Vec<Shown>,
@@ -41,6 +58,14 @@ pub(super) fn of_join(
     let (mut columns, rest): (Vec<_>, Vec<_>) =
         left.into_iter().partition(|column| merged.contains(&column.name));
     columns.sort_by_key(|column| merged.iter().position(|name| *name == column.name));
+    for key in &mut columns {
+        let Some(other) = right.iter().find(|column| column.name == key.name) else { continue };
+        match operator {
+            JoinOperator::Right(_) | JoinOperator::RightOuter(_) => key.clone_from(other),
+            JoinOperator::FullOuter(_) => key.relations.extend(&other.relations),
+            _ => {}
+        }
+    }
     right.retain(|column| !merged.contains(&column.name));
     columns.extend(rest);
     columns.extend(right);
@@ -49,7 +74,7 @@ pub(super) fn of_join(
 
 /// Returns the names of the columns that a join makes one: those of USING as they are written,
 /// those of NATURAL in the order of the left side.
-fn merged(operator: &mut JoinOperator, left: &[Shown], right: &[Shown]) -> Vec<String> {
+pub(super) fn merged(operator: &mut JoinOperator, left: &[Shown], right: &[Shown]) -> Vec<String> {
     let in_both = |name: &str| {
         let has = |side: &[Shown]| side.iter().any(|column| column.name == name);
         has(left) && has(right)
@@ -72,17 +97,10 @@ fn merged(operator: &mut JoinOperator, left: &[Shown], right: &[Shown]) -> Vec<S
 
 /// Writes the columns of several relations out; `None` where only binding knows them all.
 pub(super) fn written_out(span: Span, scope: &Scope<'_>) -> Option<Vec<SelectItem>> {
-    let named = |column: &Shown| named(&scope.relations[column.relation], &column.name, span);
-    // What a semi join hides needs no name.
-    let is_known = |index: usize| {
-        let relation = &scope.relations[index];
-        relation.qualifier.is_some() && !relation.columns.open
-    };
-    let all_known = (0..scope.relations.len()).all(is_known);
-    if scope.relations.len() < 2 || !all_known {
+    if scope.relations.len() < 2 || !scope.is_known() {
         return None;
     }
-    scope.shown.iter().map(named).collect()
+    scope.shown.iter().map(|column| column.item(scope, span)).collect()
 }
 
 /// Writes the columns of one relation out; `None` where only binding knows them all.
@@ -90,11 +108,15 @@ pub(super) fn of_one(relation: &RelationScope, span: Span) -> Option<Vec<SelectI
     if relation.columns.open {
         return None;
     }
-    relation.columns.names().map(|name| named(relation, name, span)).collect()
+    relation
+        .columns
+        .names()
+        .map(|name| named(relation, name, span).map(SelectItem::UnnamedExpr))
+        .collect()
 }
 
-fn named(relation: &RelationScope, name: &str, span: Span) -> Option<SelectItem> {
+fn named(relation: &RelationScope, name: &str, span: Span) -> Option<Expr> {
     let exactly = |name: &str| Ident { value: name.to_owned(), quote_style: Some('`'), span };
     let names = vec![exactly(relation.qualifier.as_ref()?), exactly(name)];
-    Some(SelectItem::UnnamedExpr(Expr::CompoundIdentifier(names)))
+    Some(Expr::CompoundIdentifier(names))
 }

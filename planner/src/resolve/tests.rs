@@ -184,9 +184,9 @@ fn columns_of_using_come_once_and_first() {
         "SELECT `a`.`id` FROM (SELECT id FROM Auction) a LEFT SEMI JOIN (SELECT seller FROM Auction) b ON a.id = b.seller",
     );
     check_errors(
-        "SELECT * FROM (SELECT id FROM auction) a FULL JOIN (SELECT id FROM auction) b USING (id)",
+        "SELECT 1 FROM (SELECT id FROM auction) a FULL JOIN (SELECT id FROM auction) USING (id)",
         &[
-            "unsupported 1:53: FULL JOIN … USING is not supported (write ON a.k = b.k, and COALESCE(a.k, b.k))",
+            "unsupported 1:53: a RIGHT or FULL JOIN by names needs named tables that have each key once (name them with AS, or write ON a.k = b.k, and COALESCE(a.k, b.k))",
         ],
     );
 }
