@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, BooleanArray, Int8Array, RecordBatch, UInt32Array, UInt64Array,
+    Array, ArrayRef, BooleanArray, Int8Array, RecordBatch, RecordBatchOptions, UInt32Array,
+    UInt64Array,
 };
-use arrow::compute::{filter_record_batch, take, take_record_batch};
+use arrow::compute::{filter_record_batch, take, take_arrays};
 use arrow::datatypes::SchemaRef;
+use arrow::error::ArrowError;
 
 use crate::held::row_bytes;
 use crate::{Error, Result};
@@ -154,7 +156,9 @@ impl Batch {
     /// `Compute` where Arrow's kernel fails.
     pub fn take(&self, indices: &UInt32Array) -> Result<Self> {
         let failed = |error| Error::compute("gather rows of a batch", error);
-        let rows = take_record_batch(&self.rows, indices).map_err(failed)?;
+        let rows = take_arrays(self.rows.columns(), indices, None)
+            .and_then(|columns| record_batch(self.rows.schema(), columns, indices.len()))
+            .map_err(failed)?;
         let weights = match &self.weights {
             None => None,
             Some(weights) => {
@@ -164,4 +168,14 @@ impl Batch {
         };
         Ok(Self { rows, weights, hashes: None })
     }
+}
+
+/// Makes `count` rows of columns, of which there are none where a query only counts.
+pub(crate) fn record_batch(
+    schema: SchemaRef,
+    columns: Vec<ArrayRef>,
+    count: usize,
+) -> Result<RecordBatch, ArrowError> {
+    let options = RecordBatchOptions::new().with_row_count(Some(count));
+    RecordBatch::try_new_with_options(schema, columns, &options)
 }

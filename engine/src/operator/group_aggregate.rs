@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    ArrayRef, AsArray, BooleanArray, Int8Array, Int64Array, RecordBatch, RecordBatchOptions,
-};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int8Array, Int64Array, RecordBatch};
 use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 
@@ -14,7 +12,7 @@ use super::group_columns::{Column, column, integers, update_filtered};
 use super::group_status::Groups;
 use super::partial_groups::part;
 use super::{Operator, OperatorContext, Output};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
@@ -220,8 +218,7 @@ impl GroupAggregate {
             .collect::<Result<Vec<_>>>()?;
         columns.extend(changes.columns);
         let count = changes.ids.len();
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
-        let rows = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+        let rows = record_batch(Arc::clone(&self.schema), columns, count)
             .map_err(|error| Error::compute("put changed groups together", error))?;
         let batch = match changes.weights {
             None => Batch::insert(rows),

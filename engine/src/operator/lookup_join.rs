@@ -13,7 +13,7 @@ use super::join::pairs::Pairs;
 use super::join::shape::JoinShape;
 use super::join::table::Table;
 use super::{Operator, OperatorContext, Output};
-use crate::batch::Batch;
+use crate::batch::{Batch, record_batch};
 use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
 use crate::state::lists::Lists;
 use crate::state::{Counts, StateReader, StateWriter};
@@ -239,7 +239,7 @@ impl Operator for LookupJoin {
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.list("table", VERSION)? {
             let expected = &self.shape.schemas[TABLE];
-            let rows = RecordBatch::try_new(expected.clone(), rows.columns().to_vec());
+            let rows = record_batch(expected.clone(), rows.columns().to_vec(), rows.num_rows());
             let rows = rows.map_err(|error| Error::Restore {
                 what: "the table of a lookup join".to_owned(),
                 reason: error.to_string(),

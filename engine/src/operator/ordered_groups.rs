@@ -10,7 +10,7 @@ use arrow::datatypes::{Int32Type, SchemaRef};
 
 use self::row_format::RowFormat;
 use super::OperatorContext;
-use crate::batch::TARGET_BATCH_ROWS;
+use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::graph::SortKey;
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
@@ -273,7 +273,7 @@ impl OrderedGroups {
                 return Err(misfit(format!("{} columns", rows.num_columns())));
             };
             let own = rows.columns()[..columns].to_vec();
-            let own = RecordBatch::try_new(self.schema.clone(), own)
+            let own = record_batch(self.schema.clone(), own, rows.num_rows())
                 .map_err(|error| misfit(error.to_string()))?;
             let ids = self.intern(&own)?;
             self.format.encode(&own)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
@@ -10,6 +10,7 @@ use datafusion::physical_plan::aggregates::order::GroupOrdering;
 
 use super::aggregate::{Aggregate, Arguments};
 use super::group_columns::WindowDistinct;
+use crate::batch::record_batch;
 use crate::graph::AggregateCall;
 use crate::{Error, Result};
 
@@ -284,7 +285,6 @@ pub(super) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
         .enumerate()
         .map(|(index, column)| Field::new(format!("c{index}"), column.data_type().clone(), true))
         .collect();
-    let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
+    record_batch(Arc::new(Schema::new(fields)), columns, rows)
         .map_err(|error| Error::compute("put states together", error))
 }

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExpr;
 
 use super::{Output, Transform};
-use crate::batch::Batch;
+use crate::batch::{Batch, record_batch};
 use crate::{Error, Result};
 
 /// Computes the columns of its output from those of its input. A plain column costs nothing.
@@ -42,8 +41,7 @@ impl Transform for Project {
             columns.push(column);
         }
         // The count is stated, since there may be no column that would tell it.
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        let rows = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+        let rows = record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
             .map_err(|error| Error::compute("put projected columns together", error))?;
         out.push(batch.with_rows(rows)?)
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int8Array, Int64Array,
-    RecordBatch, RecordBatchOptions, StringViewArray, TimestampMillisecondArray,
+    RecordBatch, StringViewArray, TimestampMillisecondArray,
 };
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit, TimestampMillisecondType};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
@@ -21,7 +21,7 @@ use datafusion::prelude::SessionContext;
 
 use super::{Operator, OperatorContext, Output, build};
 use crate::OperatorId;
-use crate::batch::Batch;
+use crate::batch::{Batch, record_batch};
 use crate::graph::{AggregateCall, OperatorNode, OperatorSpec};
 use crate::hash::{hash_columns, key_group, key_groups_of};
 use crate::state::{Merger, StateKind, StateReader, StateTable, StateWriter};
@@ -58,9 +58,7 @@ pub(crate) fn batch(schema: &SchemaRef, text: &str) -> Batch {
         let cells = lines.iter().map(|cells| Some(cells[index + 1]).filter(|cell| *cell != "~"));
         column(field.data_type(), cells.collect())
     });
-    let options = RecordBatchOptions::new().with_row_count(Some(lines.len()));
-    let rows =
-        RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect(), &options).unwrap();
+    let rows = record_batch(Arc::clone(schema), columns.collect(), lines.len()).unwrap();
     let weights: Vec<i8> = lines.iter().map(|cells| if cells[0] == "-" { -1 } else { 1 }).collect();
     if weights.contains(&-1) {
         Batch::changes(rows, Int8Array::from(weights)).unwrap()

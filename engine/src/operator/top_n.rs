@@ -5,7 +5,7 @@ mod windows;
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, Int8Array, Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, Int8Array, Int64Array};
 use arrow::datatypes::SchemaRef;
 
 use self::changes::{Change, Shown, changes};
@@ -13,7 +13,7 @@ use self::windows::Windows;
 use super::aggregate::conform;
 use super::ordered_groups::{Order, OrderedGroups};
 use super::{Operator, OperatorContext, Output};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
 use crate::state::pages::{Pages, Place};
 use crate::state::{Counts, StateReader, StateWriter};
@@ -119,7 +119,7 @@ impl TopN {
             let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(numbers));
             columns.push(conform(numbers, self.output.field(columns.len()))?);
         }
-        let rows = RecordBatch::try_new(self.output.clone(), columns)
+        let rows = record_batch(self.output.clone(), columns, changed.len())
             .map_err(|error| Error::compute("number rows", error))?;
         let weights = Int8Array::from_iter_values(changed.iter().map(|change| change.weight));
 

@@ -1,11 +1,12 @@
 //! Rows that may be taken back, each with how often it is there.
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 
 use super::kept::Arrived;
 use super::pairs::{Pairs, Stored};
 use super::table::Table;
+use crate::batch::record_batch;
 use crate::hash::hash_columns;
 use crate::operator::aggregate::conform;
 use crate::state::StateWriter;
@@ -137,9 +138,8 @@ impl CountedRows {
     pub(in crate::operator) fn rows(&self, ids: &[u32]) -> Result<RecordBatch> {
         let columns = self.table.keys(ids)?.into_iter().zip(self.schema.fields());
         let columns = columns.map(|(column, field)| conform(column, field));
-        let options = RecordBatchOptions::new().with_row_count(Some(ids.len()));
         let columns = columns.collect::<Result<_>>()?;
-        RecordBatch::try_new_with_options(self.schema.clone(), columns, &options)
+        record_batch(self.schema.clone(), columns, ids.len())
             .map_err(|error| Error::compute("read the rows of a join", error))
     }
 

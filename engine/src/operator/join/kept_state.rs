@@ -9,7 +9,7 @@ use super::appended::runs_of;
 use super::kept::{Kept, KeptRows, take_rows};
 use super::keys::hash_keys;
 use super::state::SIDES;
-use crate::batch::TARGET_BATCH_ROWS;
+use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::hash::key_group;
 use crate::state::{StateReader, StateWriter, with_column};
 use crate::{Error, Result};
@@ -160,8 +160,7 @@ fn split_columns(side: Side<'_>, rows: &RecordBatch) -> Result<(RecordBatch, Vec
     if !more.iter().all(is_number) {
         return Err(misfit(side, format!("more than {columns} columns")));
     }
-    let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-    let own = RecordBatch::try_new_with_options(side.schema.clone(), own.to_vec(), &options)
+    let own = record_batch(side.schema.clone(), own.to_vec(), rows.num_rows())
         .map_err(|error| misfit(side, error.to_string()))?;
     Ok((own, more.to_vec()))
 }

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions, new_null_array,
-};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::JoinType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -15,7 +13,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use super::keys::{equal, not_distinct};
 use super::pairs::{Pairs, Picked, Stored};
 use super::table::Table;
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{OperatorNode, OperatorSpec};
 use crate::operator::Output;
 use crate::{Error, Result};
@@ -207,15 +205,13 @@ impl JoinShape {
         let picked = Picked::of_table(table, stored);
         let fields = self.schemas[side].fields().len();
         let columns = (0..fields).map(|index| picked.column(index)).collect::<Result<Vec<_>>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(stored.len()));
-        let rows = RecordBatch::try_new_with_options(self.schemas[side].clone(), columns, &options)
+        let rows = record_batch(self.schemas[side].clone(), columns, stored.len())
             .map_err(|error| Error::compute("gather the rows of a join", error))?;
         self.alone(side, &rows)
     }
 
     fn output_rows(&self, columns: Vec<ArrayRef>, count: usize) -> Result<RecordBatch> {
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
-        RecordBatch::try_new_with_options(self.output.clone(), columns, &options)
+        record_batch(self.output.clone(), columns, count)
             .map_err(|error| Error::compute("put joined rows together", error))
     }
 
@@ -362,9 +358,8 @@ impl PairFilter {
             Some(index) => right.column(index),
         });
         let failed = |error| Error::expression(&self.expr, &self.schema, error);
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
         let columns = columns.collect::<Result<Vec<_>>>()?;
-        let rows = RecordBatch::try_new_with_options(self.schema.clone(), columns, &options)
+        let rows = record_batch(self.schema.clone(), columns, count)
             .map_err(|error| Error::compute("gather the rows of a join", error))?;
         let result = self.expr.evaluate(&rows).and_then(|value| value.into_array(count));
         Ok(result.map_err(failed)?.as_boolean().clone())

@@ -1,10 +1,11 @@
 //! Rows as bytes that compare as the rows are ordered.
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::row::{RowConverter, Rows, SortField};
 
+use crate::batch::record_batch;
 use crate::operator::aggregate::conform;
 use crate::{Error, Result};
 
@@ -69,17 +70,17 @@ impl RowFormat {
             let key = key.filter(|_| is_kept_by_groups(schema.field(column).data_type()));
             sources.push(match (encoded.iter().position(|known| *known == column), key) {
                 (Some(place), _) => Source::Row(place),
-                (None, Some(key))
-                    if !(encoded.is_empty() && column + 1 == schema.fields().len()) =>
-                {
-                    Source::Key(key)
-                }
-                (None, _) => {
+                (None, Some(key)) => Source::Key(key),
+                (None, None) => {
                     encoded.push(column);
                     fields.push(field(column, SortOptions::default()));
                     Source::Row(encoded.len() - 1)
                 }
             });
+        }
+        if fields.is_empty() {
+            // Arrow counts rows by their first column.
+            fields.push(SortField::new(DataType::Boolean));
         }
         let converter = |fields| {
             RowConverter::new(fields)
@@ -117,8 +118,11 @@ impl RowFormat {
 
     /// Encodes the rows of a batch, for [`row`](Self::row).
     pub(super) fn encode(&mut self, batch: &RecordBatch) -> Result<()> {
-        let columns: Vec<ArrayRef> =
+        let mut columns: Vec<ArrayRef> =
             self.encoded.iter().map(|column| batch.column(*column).clone()).collect();
+        if columns.is_empty() {
+            columns.push(new_null_array(&DataType::Boolean, batch.num_rows()));
+        }
         self.rows.clear();
         self.converter.append(&mut self.rows, &columns).map_err(failed)?;
         if self.has_peers {
@@ -168,9 +172,8 @@ impl RowFormat {
             };
             conform(column.clone(), field)
         });
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
         let columns = columns.collect::<Result<_>>()?;
-        RecordBatch::try_new_with_options(self.schema.clone(), columns, &options).map_err(failed)
+        record_batch(self.schema.clone(), columns, count).map_err(failed)
     }
 }
 

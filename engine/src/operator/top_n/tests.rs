@@ -46,6 +46,19 @@ fn the_first_rows_of_each_key_come_out_and_are_replaced() {
 }
 
 #[test]
+fn rows_without_columns_are_counted() {
+    let spec = TopNSpec { keys: vec![], order_by: vec![], ..spec(RETRACT) };
+    let mut test = Harness::new(OperatorSpec::TopN(spec), &[""], "");
+    test.rows("+\n+\n+");
+    let state = test.snapshot();
+    assert_eq!(test.lines().len(), 2);
+    let mut test = test.restored(&state, 0, 1);
+    test.rows("-\n-");
+    test.flush();
+    assert_eq!(test.lines().concat().trim(), "-");
+}
+
+#[test]
 fn numbers_are_those_of_the_rows_that_are_there() {
     let mut test = top(TopNSpec { numbered: true, ..spec(RETRACT) });
     test.rows("+ a 1 ~\n + a 5 ~\n + a 3 ~");
