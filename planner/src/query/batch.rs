@@ -25,7 +25,7 @@ use crate::error::{fail, unsupported};
 use crate::lower::{free_name, part_name, physical};
 use crate::rewrite::{self, batch_rules, correlated, guarded, leaves};
 use crate::settings::Settings;
-use crate::stream::{StateTtl, TemporalTable, Watermark, WindowTable, node_of};
+use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
 
 /// A query for DataFusion, and what it was made of.
@@ -221,7 +221,8 @@ fn refuse_streaming(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|node| {
         let what = if node_of::<TemporalTable>(node).is_some() {
             "a join FOR SYSTEM_TIME AS OF"
-        } else if node_of::<WindowTable>(node).is_some() {
+        } else if node_of::<WindowTable>(node).is_some() || node_of::<SessionTable>(node).is_some()
+        {
             "a windowing function"
         } else {
             return Ok(TreeNodeRecursion::Continue);

@@ -26,6 +26,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     let adds_up = has_sum(plan)?;
     let guards = has_guards(plan)?;
     let compares_nulls = compares_nulls(plan)?;
+    let is_volatile = has_part(plan, Expr::is_volatile_node)?;
     let is_right = |name: &str| match name {
         // It takes the sum of partial sums where DISTINCT stands beside SUM; these would have to
         // fit the type of the whole.
@@ -33,6 +34,8 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
         // It computes what the first of several conditions has in common with others for all rows,
         // but those that cannot fail go first.
         "common_sub_expression_eliminate" => !guards,
+        // It takes rows that a join repeats for the same below DISTINCT, whatever is drawn for each.
+        "eliminate_join" => !is_volatile,
         JOINS_ALL_ALIKE => !compares_nulls,
         // They name fields of rows in ways that do not survive being shipped.
         "extract_leaf_expressions" | "push_down_leaf_projections" => false,
@@ -72,13 +75,17 @@ fn has_guards(plan: &LogicalPlan) -> Result<bool> {
 
 /// Tells whether something is equal where both sides are null.
 pub(super) fn compares_nulls(plan: &LogicalPlan) -> Result<bool> {
+    has_part(
+        plan,
+        |part| matches!(part, Expr::BinaryExpr(binary) if binary.op == Operator::IsNotDistinctFrom),
+    )
+}
+
+fn has_part(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
-            found |= expr.exists(|part| {
-                Ok(matches!(part, Expr::BinaryExpr(binary)
-                    if binary.op == Operator::IsNotDistinctFrom))
-            })?;
+            found |= expr.exists(|part| Ok(is_meant(part)))?;
             Ok(TreeNodeRecursion::Continue)
         })
     })?;

@@ -100,7 +100,8 @@ fn last_rules() -> Rules {
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
     let plan = walk(plan, &[&grouping_sets::of_node], &[])?;
     let plan = volatile::of_plan(run(rules(&plan)?, plan)?, results)?;
-    let plan = top_n::of_plan(plan, results)?;
+    // A Top-N takes rows back, also where the OVER that it is made of did not.
+    let plan = volatile::of_plan(top_n::of_plan(plan, results)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Only now subqueries are joins, which may wait for watermarks.
     let plan = watermarks::drop_unused(&plan, awaited)?;
