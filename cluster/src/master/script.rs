@@ -96,7 +96,7 @@ pub(super) struct ScriptRun {
     pub(super) restore: Option<RestorePoint>,
     /// Whether it starts from the beginning although its last run did not finish.
     pub(super) fresh: bool,
-    /// The savepoint that its one job starts from.
+    /// The savepoint that one of its jobs starts from.
     pub(super) from: Option<String>,
     /// The session that it is of, such as a prompt; empty for a script of its own.
     pub(super) session: String,
