@@ -11,8 +11,9 @@ use rainstorm_planner::script::{JobPlan, Step};
 
 use super::events::Stop;
 use super::job_names;
+use super::plan_script::is_durable;
 use super::run_record::RunRecord;
-use super::script::{ScriptRun, is_durable};
+use super::script::ScriptRun;
 use crate::job::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 
 /// How long the last run of a name may take to tidy up after its jobs.
@@ -43,8 +44,8 @@ impl ScriptRun {
         self.job_ids = job_names::ids(&self.name, &names);
         // Queries keep nothing under their name, so that any number of them may run under it.
         if plans.iter().any(|plan| is_durable(plan)) {
-            let patience = self.shared.node.clock.sleep(CLAIM_PATIENCE);
-            self.claim = Some(self.shared.jobs.claim(&self.name, &self.job_ids, patience).await?);
+            let patience = self.scripts.node.clock.sleep(CLAIM_PATIENCE);
+            self.claim = Some(self.scripts.jobs.claim(&self.name, &self.job_ids, patience).await?);
         }
         self.find_restore_points(&plans).await
     }
@@ -68,7 +69,7 @@ impl ScriptRun {
                 _ => Ok(()),
             };
         }
-        let kept = RunRecord::read(&self.shared.node.files, &self.name).await?;
+        let kept = RunRecord::read(&self.scripts.node.files, &self.name).await?;
         match self.restore {
             Some(restore) => {
                 self.check_restorable(&numbers).await?;
@@ -94,7 +95,7 @@ impl ScriptRun {
         }
         let settings = self.settings.clone();
         let record = RunRecord { settings, ..kept.unwrap_or_default() };
-        record.write(&self.shared.node.files, &self.name).await?;
+        record.write(&self.scripts.node.files, &self.name).await?;
         self.first_to_end = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);
         self.durable_steps = numbers;
         Ok(())
@@ -148,7 +149,7 @@ impl ScriptRun {
         plan: &JobPlan,
     ) -> Result<Option<Epoch>, Error> {
         let saved =
-            restore::savepoint(&*self.shared.node.files, path, &plan.graph).await?.checkpoint;
+            restore::savepoint(&*self.scripts.node.files, path, &plan.graph).await?.checkpoint;
         let store = self.checkpoints(number);
         let is_own = store.path_of(&saved) == Path::from(path);
         let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
@@ -213,7 +214,7 @@ impl ScriptRun {
         }
         let record =
             RunRecord { settings: self.settings.clone(), finished, ..RunRecord::default() };
-        Ok(record.write(&self.shared.node.files, &self.name).await?)
+        Ok(record.write(&self.scripts.node.files, &self.name).await?)
     }
 
     /// Returns the steps that the last run had begun, and where they go on: up to the first one that
@@ -273,14 +274,14 @@ impl ScriptRun {
     /// Returns names under which there are checkpoints.
     async fn restorable(&self) -> Result<Vec<String>, Stop> {
         let failed = |error| Error::storage("list checkpoints", error);
-        let store = &self.shared.node.files;
+        let store = &self.scripts.node.files;
         let jobs = store.list_with_delimiter(Some(&Path::from("jobs"))).await.map_err(failed)?;
         let mut found = Vec::new();
         for job in jobs.common_prefixes {
             let steps = store.list_with_delimiter(Some(&job.clone().join("steps"))).await;
             for step in steps.map_err(failed)?.common_prefixes {
                 let store = Arc::clone(store);
-                let checkpoints = CheckpointStore::new(store, step, &self.shared.node.writer());
+                let checkpoints = CheckpointStore::new(store, step, &self.scripts.node.writer());
                 if has_checkpoint(&checkpoints).await? {
                     found.extend(job.filename().map(str::to_owned));
                     break;

@@ -4,13 +4,11 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use chrono::DateTime;
-use rainstorm_engine::graph::{BatchQuery, Stage};
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::{Error, batch_query};
+use rainstorm_engine::graph::Stage;
+use rainstorm_engine::Error;
 use rainstorm_planner::annotated_graph;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
-use super::Shared;
 use super::events::{Events, Stop, show};
 use super::job::Job;
 use crate::monitor::summary::{by_stage, percent, short, total_ns};
@@ -22,26 +20,6 @@ pub(super) async fn job(job: &Job, events: &Events) -> Result<(), Stop> {
     let notes = |stage: &Stage| stages.get(&stage.id.0).map(notes).unwrap_or_default();
     let text = annotated_graph(&graph, &notes);
     show_plan("job graph", &text, events).await
-}
-
-/// Runs a query in batch and shows what it did.
-pub(super) async fn batch(
-    shared: &Shared,
-    query: Arc<BatchQuery>,
-    memory_budget_bytes: usize,
-    events: &Events,
-) -> Result<(), Stop> {
-    let connectors = shared.connectors.clone();
-    let memory = Arc::new(MemoryBudget::new(memory_budget_bytes));
-    let client = events.clone();
-    let analyzed = shared.planning.spawn(async move {
-        tokio::select! {
-            text = batch_query::analyze(&query, &connectors, &memory) => Ok(text),
-            () = client.closed() => Err(Stop::Gone),
-        }
-    });
-    let text = analyzed.await??.map_err(Error::of_query)?;
-    show_plan("batch plan", &text, events).await
 }
 
 fn notes(stage: &TaskMeasures) -> Vec<String> {
@@ -66,7 +44,7 @@ fn note(operator: &OperatorMeasures) -> String {
     parts.join(", ")
 }
 
-async fn show_plan(kind: &str, text: &str, events: &Events) -> Result<(), Stop> {
+pub(super) async fn show_plan(kind: &str, text: &str, events: &Events) -> Result<(), Stop> {
     let lines = StringViewArray::from_iter_values(format!("== {kind} ==\n{text}").lines());
     let rows = RecordBatch::try_from_iter([("plan", Arc::new(lines) as ArrayRef)]);
     let rows = rows.map_err(|error| Error::compute("show a plan", error))?;

@@ -9,11 +9,11 @@ use rainstorm_engine::state::Counts;
 use rainstorm_engine::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::Shared;
 use super::convert::SharedGraph;
 use super::rescale::Scale;
 use crate::codec::{self, decode_graph, encode_graph};
 use crate::job::{CheckpointStore, Head, json};
+use crate::node::Context;
 
 /// An attempt, as it is in the store before any of its tasks is deployed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -57,18 +57,18 @@ pub(super) struct StoredGraph {
 }
 
 impl StoredGraph {
-    pub(super) fn new(graph: &JobGraph, shared: &Shared) -> Result<Self> {
-        let version = shared.node.caller.version().to_owned();
+    pub(super) fn new(graph: &JobGraph, node: &Context) -> Result<Self> {
+        let version = node.caller.version().to_owned();
         Ok(Self { version, message: encode_graph(graph)?.encode_to_vec().into() })
     }
 
-    fn decode(&self, shared: &Shared) -> Result<JobGraph> {
-        if self.version != shared.node.caller.version() {
+    fn decode(&self, node: &Context) -> Result<JobGraph> {
+        if self.version != node.caller.version() {
             return Err(Error::Invalid(format!("its graph is of version {}", self.version)));
         }
         let message = rainstorm_proto::graph::JobGraph::decode(self.message.clone());
         let message = message.map_err(|error| Error::Invalid(format!("its graph: {error}")))?;
-        decode_graph(&message, &codec::functions(&shared.node.clock))
+        decode_graph(&message, &codec::functions(&node.clock))
     }
 }
 
@@ -87,14 +87,14 @@ impl LastAttempt {
     /// # Errors
     /// `Storage`, or `Restore` where an object is damaged.
     pub(super) async fn read(
-        shared: &Arc<Shared>,
+        node: &Context,
         store: &CheckpointStore,
         submission: &str,
     ) -> Result<Option<Self>> {
         let Some(head) = store.head().await?.map(|held| held.head) else { return Ok(None) };
         let record = store.attempt::<AttemptRecord>(&head).await?;
         let Some(record) = record.filter(|it| it.submission == submission) else { return Ok(None) };
-        let graph = record.graph.decode(shared);
+        let graph = record.graph.decode(node);
         let graph = graph.inspect_err(|error| tracing::info!(%error, "a job is planned anew"));
         Ok(Some(Self { head, record, graph: graph.ok().map(Arc::new) }))
     }

@@ -1,6 +1,5 @@
 //! What clients ask of the master.
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Current, leading, past_jobs, script};
+use super::{Current, leading, past_jobs};
 use crate::job::{CheckpointStore, JobState, Message, WorkerId};
 use crate::membership::{Member, Role};
 
@@ -76,7 +75,8 @@ impl ClientService for ClientFacing {
         request: Request<ExecuteRequest>,
     ) -> Result<Response<Self::ExecuteStream>, Status> {
         let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
-        tokio::spawn(script::execute(leading(&self.0)?, request.into_inner(), None, events));
+        let scripts = Arc::clone(&leading(&self.0)?.scripts);
+        tokio::spawn(scripts.execute(request.into_inner(), None, events));
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
 
@@ -153,12 +153,11 @@ impl ClientService for ClientFacing {
         if !members.iter().any(|(member, _)| works(member)) {
             return Err(Status::failed_precondition(format!("node {name} runs no tasks")));
         }
-        let others = leading(&self.0)?.workers.slots(&BTreeMap::new());
-        if others.iter().all(|other| other.worker == node) {
+        if !leading(&self.0)?.admin.can_spare(&node) {
             let text = format!("there is no other worker for the tasks of {name}");
             return Err(Status::failed_precondition(text));
         }
-        let remaining = leading(&self.0)?.drain(&node).await;
+        let remaining = leading(&self.0)?.admin.drain(&node).await;
         Ok(Response::new(DrainMemberReply { remaining }))
     }
 
@@ -168,10 +167,7 @@ impl ClientService for ClientFacing {
     ) -> Result<Response<MaintainMemberReply>, Status> {
         let MaintainMemberRequest { name, duration_ms } = request.into_inner();
         let node = self.node(&name)?;
-        let until = leading(&self.0)?.node.clock.instant() + Duration::from_millis(duration_ms);
-        let shared = leading(&self.0)?;
-        shared.workers.maintain(node, until);
-        shared.keep_admin_states().await;
+        leading(&self.0)?.admin.maintain(node, Duration::from_millis(duration_ms)).await;
         Ok(Response::new(MaintainMemberReply {}))
     }
 

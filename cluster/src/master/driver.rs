@@ -1,6 +1,9 @@
 //! Performs what a job manager wants done, and tells it what came of it.
 
+mod adoption;
+mod preparation;
 mod storing;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -9,8 +12,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::{SinkTarget, Stage};
 use rainstorm_engine::task::TaskId;
+use rainstorm_engine::time::Clock;
 use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Attempt, ErrorKind, Generation, Result, StageId};
 use rainstorm_proto::client;
@@ -19,18 +24,21 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::storing::Stored;
+use self::tables::Tables;
 use super::absence::Losses;
 use super::attempts::LastAttempt;
 use super::convert::{SharedGraph, deploy_request};
 use super::job::Job;
+use super::jobs::Jobs;
 use super::lane::{Command, Lane};
-use super::tables::TableSinks;
-use super::{Shared, past_jobs};
+use super::past_jobs;
+use super::workers::Workers;
 use crate::job::{
     Adopted, CheckpointStore, Deployment, Effect, Failure, HeldHead, JobConfig, JobManager,
     JobState, Message, WorkerId,
 };
 use crate::logs::EVENTS;
+use crate::node::Context;
 
 /// Time between two tries to write how a job has ended.
 const KEEP_INTERVAL: Duration = Duration::from_secs(2);
@@ -54,12 +62,12 @@ pub(super) struct JobRun {
 }
 
 struct Driver {
-    shared: Arc<Shared>,
+    runner: JobRunner,
     job: Arc<Job>,
     run: JobRun,
     store: CheckpointStore,
     held: Option<HeldHead>,
-    sinks: Arc<TableSinks>,
+    tables: Arc<Tables>,
     /// Where the last checkpoint is, if it is a savepoint.
     savepoint: Option<String>,
     lanes: BTreeMap<WorkerId, mpsc::UnboundedSender<Command>>,
@@ -73,43 +81,67 @@ struct Driver {
     end: Option<(JobState, Option<Failure>)>,
 }
 
-/// Drives a job to its end, or until it is left to the next master.
-pub(super) async fn drive(
-    shared: Arc<Shared>,
-    job: Arc<Job>,
-    run: JobRun,
-    messages: mpsc::UnboundedReceiver<Message>,
-) {
-    let adoptable = run.config.adoptable;
-    tokio::select! {
-        biased;
-        // Without a word to workers or store.
-        () = shared.jobs.resigned(), if adoptable => {
-            job.enter(JobState::Cancelled, None, shared.node.clock.now_ms());
+/// Runs jobs on the workers. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct JobRunner {
+    node: Context,
+    connectors: ConnectorContext,
+    workers: Workers,
+    jobs: Arc<Jobs>,
+}
+
+impl JobRunner {
+    /// # Errors
+    /// Those of [`Context::connectors`].
+    pub(super) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Result<Self> {
+        let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
+        Ok(Self { connectors: node.connectors()?, node, workers, jobs })
+    }
+
+    /// Tells whether anybody takes tasks now.
+    pub(super) fn has_workers(&self) -> bool {
+        self.workers.total_slots() > 0
+    }
+
+    /// Drives a job to its end, or until it is left to the next master.
+    pub(super) async fn drive(
+        self,
+        job: Arc<Job>,
+        run: JobRun,
+        messages: mpsc::UnboundedReceiver<Message>,
+    ) {
+        let adoptable = run.config.adoptable;
+        tokio::select! {
+                biased;
+                // Without a word to workers or store.
+                () = self.jobs.resigned(), if adoptable => {
+                    job.enter(JobState::Cancelled, None, self.node.clock.now_ms());
+                }
+                () = drive_to_end(self.clone(), Arc::clone(&job), run, messages) => {}
         }
-        () = drive_to_end(Arc::clone(&shared), Arc::clone(&job), run, messages) => {}
     }
 }
 
 async fn drive_to_end(
-    shared: Arc<Shared>,
+    runner: JobRunner,
     job: Arc<Job>,
     run: JobRun,
     mut messages: mpsc::UnboundedReceiver<Message>,
 ) {
-    let mut losses = Losses::watch(&shared.workers);
-    let clock = Arc::clone(&shared.node.clock);
+    let mut losses = Losses::watch(&runner.workers);
+    let clock = Arc::clone(&runner.node.clock);
     let store = run.store.clone();
     let mut effects = Vec::new();
     let (config, graph) = (run.config.clone(), Arc::clone(&run.graph));
-    let mut manager = JobManager::start(config, graph, shared.node.clock.instant(), &mut effects);
+    let mut manager = JobManager::start(config, graph, runner.node.clock.instant(), &mut effects);
     let mut driver = Driver {
-        shared,
+        tables: Arc::new(Tables::new(runner.connectors.clone())),
+        runner,
         job,
         run,
         store,
         held: None,
-        sinks: Arc::default(),
+
         savepoint: None,
         lanes: BTreeMap::new(),
         losses: BTreeMap::new(),
@@ -134,11 +166,11 @@ async fn drive_to_end(
                 manager.handle_message(clock.instant(), message, &mut effects);
             }
             lost = losses.next(&*clock) => driver.lose(lost, &mut manager, &mut effects),
-            () = sleep_until(&driver.shared, manager.next_timeout()) => {
+            () = sleep_until(&*clock, manager.next_timeout()) => {
                 if manager.state() == JobState::Restarting {
                     driver.offer_workers(&mut manager, &mut effects);
                 }
-                manager.handle_timeout(driver.shared.node.clock.instant(), &mut effects);
+                manager.handle_timeout(clock.instant(), &mut effects);
             }
         }
     }
@@ -155,9 +187,9 @@ fn has_client_task(worker: &WorkerId, deployment: &Deployment) -> bool {
         .any(|(task, place)| place == worker && is_client(deployment.graph.0.stage(task.stage)))
 }
 
-async fn sleep_until(shared: &Shared, deadline: Option<Instant>) {
+async fn sleep_until(clock: &dyn Clock, deadline: Option<Instant>) {
     match deadline {
-        Some(deadline) => shared.node.clock.sleep_until(deadline).await,
+        Some(deadline) => clock.sleep_until(deadline).await,
         None => pending().await,
     }
 }
@@ -166,14 +198,14 @@ impl Driver {
     /// Tells the manager which workers there are: those that have failed the job only where there are no
     /// others.
     fn offer_workers(&self, manager: &mut JobManager, effects: &mut Vec<Effect>) {
-        let mut workers = self.shared.workers.slots(&self.shared.jobs.used_slots());
+        let mut workers = self.runner.workers.slots(&self.runner.jobs.used_slots());
         let lost = self.job.lost_workers();
         if workers.iter().any(|worker| !lost.contains(&worker.worker)) {
             workers.retain(|worker| !lost.contains(&worker.worker));
         }
         self.job.lacks_workers(workers.is_empty());
         manager.handle_message(
-            self.shared.node.clock.instant(),
+            self.runner.node.clock.instant(),
             Message::Workers(workers),
             effects,
         );
@@ -189,7 +221,7 @@ impl Driver {
         for worker in workers {
             self.give_up(&worker);
             let message = Message::WorkerLost(worker);
-            manager.handle_message(self.shared.node.clock.instant(), message, effects);
+            manager.handle_message(self.runner.node.clock.instant(), message, effects);
         }
         self.offer_workers(manager, effects);
     }
@@ -214,7 +246,7 @@ impl Driver {
                 Effect::Deploy(worker, deployment) => self.deploy(worker, &deployment),
                 Effect::Start(worker, ..) => self.command(&worker, Command::Start),
                 Effect::TriggerCheckpoint(worker, _, _, trigger) => {
-                    self.job.checkpoint_triggered(trigger.epoch, self.shared.node.clock.now_ms());
+                    self.job.checkpoint_triggered(trigger.epoch, self.runner.node.clock.now_ms());
                     self.command(&worker, Command::Trigger(trigger));
                 }
                 Effect::EndSources(worker, _, _, stages) => {
@@ -235,7 +267,7 @@ impl Driver {
                     self.end = Some((state, failure));
                 }
                 Effect::Report(state, failure) => {
-                    let now = self.shared.node.clock.now_ms();
+                    let now = self.runner.node.clock.now_ms();
                     log_state(&self.job, state, failure.as_ref());
                     self.job.enter(state, failure, now);
                     if self.run.is_named && state == JobState::Running {
@@ -261,7 +293,7 @@ impl Driver {
         self.job.placed(slots_of(&deployment.placement), attempt, deployment.counts);
         self.open_lane(&worker, deployment.generation, deployment.attempt);
         let members = deployment.placement.values().collect::<std::collections::BTreeSet<_>>();
-        let mut peers = self.shared.workers.addresses();
+        let mut peers = self.runner.workers.addresses();
         peers.retain(|worker, _| members.contains(worker));
         self.addresses.extend(peers.clone());
         let directory = self.store.state_directory();
@@ -295,7 +327,7 @@ impl Driver {
         for worker in slots.keys() {
             self.open_lane(worker, generation, *attempt);
         }
-        self.addresses = self.shared.workers.addresses();
+        self.addresses = self.runner.workers.addresses();
         self.job.runs_as(Arc::clone(&self.run.graph));
         self.job.placed(slots, (generation, *attempt), *counts);
     }
@@ -306,7 +338,7 @@ impl Driver {
             worker: worker.clone(),
             generation,
             attempt,
-            client: self.shared.workers.client(worker),
+            client: self.runner.workers.client(worker),
             results: self.run.results.clone(),
             lost: CancellationToken::new(),
         };
@@ -326,7 +358,7 @@ impl Driver {
             self.lane_tasks.shutdown().await;
         }
         let mut lost_rows = None;
-        let clock = Arc::clone(&self.shared.node.clock);
+        let clock = Arc::clone(&self.runner.node.clock);
         loop {
             let lane = tokio::select! {
                 lane = self.lane_tasks.join_next() => lane,
@@ -350,14 +382,14 @@ impl Driver {
         };
         let failure = failure.map(|failure| self.job.explain(failure, &self.addresses));
         log_state(&self.job, state, failure.as_ref());
-        let now = self.shared.node.clock.now_ms();
+        let now = self.runner.node.clock.now_ms();
         if self.run.is_named {
             // Before anybody hears of the end: the master may end with its last job.
             let error = failure.clone().map(Failure::text).unwrap_or_default();
             let state = state.name().to_owned();
             let told = client::Job { state, error, ended_ms: now, ..self.job.describe() };
             if !self.keep(told).await {
-                tokio::spawn(keep_later(Arc::clone(&self.shared), Arc::clone(&self.job)));
+                tokio::spawn(keep_later(self.runner.clone(), Arc::clone(&self.job)));
             }
         }
         self.job.enter(state, failure, now);
@@ -365,7 +397,7 @@ impl Driver {
 
     /// Keeps what is told of the job for the next master, and tells whether it could.
     fn keep(&self, told: client::Job) -> impl Future<Output = bool> + Send + 'static {
-        let files = Arc::clone(&self.shared.node.files);
+        let files = Arc::clone(&self.runner.node.files);
         async move {
             let kept = past_jobs::keep(&*files, &told).await;
             if let Err(error) = &kept {
@@ -377,14 +409,14 @@ impl Driver {
 }
 
 /// Tries to keep how a job has ended until it is removed or runs anew: the store may be why it has.
-async fn keep_later(shared: Arc<Shared>, job: Arc<Job>) {
+async fn keep_later(runner: JobRunner, job: Arc<Job>) {
     loop {
         tokio::select! {
-        () = shared.jobs.resigned() => return,
-        () = shared.node.clock.sleep(KEEP_INTERVAL) => {}
+        () = runner.jobs.resigned() => return,
+        () = runner.node.clock.sleep(KEEP_INTERVAL) => {}
         }
-        let is_newest = shared.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
-        if !is_newest || past_jobs::keep(&*shared.node.files, &job.describe()).await.is_ok() {
+        let is_newest = runner.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
+        if !is_newest || past_jobs::keep(&*runner.node.files, &job.describe()).await.is_ok() {
             return;
         }
     }

@@ -71,10 +71,10 @@ impl Test {
         restore: Option<RestorePoint>,
     ) -> Self {
         let members = Arc::new(FakeMembers::default());
-        let shared = master(&members, &files).await;
+        let master = master(&members, &files).await;
         let store = CheckpointStore::new(Arc::clone(&files), Path::from("jobs/copy/steps/1"), "m");
         let id = JobId::new("copy");
-        let (job, messages) = shared.jobs.add(id.clone(), "copy", true, 0).unwrap();
+        let (job, messages) = master.jobs.add(id.clone(), "copy", true, 0).unwrap();
         let run = JobRun {
             graph: graph(connector),
             config: JobConfig { restore, ..JobConfig::new(id) },
@@ -85,7 +85,7 @@ impl Test {
             submission: None,
             last_attempt: None,
         };
-        tokio::spawn(drive(shared, Arc::clone(&job), run, messages));
+        tokio::spawn(master.scripts.runner.clone().drive(Arc::clone(&job), run, messages));
         let generation = Generation(if restore.is_some() { 2 } else { 1 });
         Self { members, files, store, job, generation }
     }

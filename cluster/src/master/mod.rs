@@ -1,29 +1,26 @@
 //! The master: plans scripts and runs their jobs on the workers.
 //!
-//! In the order in which a script meets them:
+//! Each part is given what it works with, and knows none that stands above it here:
 //!
-//! - `client`: takes requests
-//! - `sessions`: the shared catalog, settings and temporary objects
-//! - `planning`: threads on which queries are planned
-//! - `admission`: refuses scripts that could not run as they are meant to
-//! - `script`, `alongside`, `events`: runs the steps of a script, and tells the client
-//! - `submitted`, `attempts`, `adoption`: what goes on with the next master
-//! - `show_jobs`, `analyze`: answers about jobs
-//! - `job`, `jobs`, `past_jobs`: which jobs there are and how they are doing, and which there were
-//! - `absence`: which workers a job has lost
-//! - `admin_states`: which nodes people have drained, or have under maintenance
-//! - `driver`, `lane`, `tables`: perform what a [`JobManager`](crate::job::JobManager) wants done
+//! - `client`, `service`: what clients ask, and what workers tell
+//! - `submitted`: scripts that go on with the next master
+//! - `script`: runs the steps of a script, unless `admission` refuses it, and tells the client by `events`
+//! - `batch`, `show_jobs`, `analyze`: steps that are answered without a job
 //! - `rescale`: gives running jobs another number of tasks
-//! - `workers`, `service`: where workers are, and what they tell
+//! - `plan_script`: plans in the `sessions`, on the threads of `planning`
+//! - `admin`: which nodes people have drained, or have under maintenance
+//! - `driver`, `lane`: perform what a [`JobManager`](crate::job::JobManager) wants done
+//! - `job`, `jobs`, `past_jobs`, `attempts`: which jobs there are and how they are doing, and which there were
+//! - `workers`, `absence`: where workers are, and which of them a job has lost
 //! - `convert`: to and from the wire
 
 mod absence;
-mod admin_states;
+mod admin;
 mod admission;
-mod adoption;
 mod alongside;
 mod analyze;
 mod attempts;
+mod batch;
 mod client;
 mod convert;
 mod driver;
@@ -42,7 +39,6 @@ mod service;
 mod sessions;
 mod show_jobs;
 mod submitted;
-mod tables;
 #[cfg(test)]
 mod testbed;
 mod workers;
@@ -50,41 +46,33 @@ mod workers;
 use std::sync::Arc;
 
 use rainstorm_engine::Error;
-use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_planner::Planner;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::membership::MemberStatus;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use self::admin_states::AdminStates;
+use self::admin::Admin;
+use self::batch::BatchQueries;
 use self::client::ClientFacing;
+use self::driver::JobRunner;
 use self::jobs::Jobs;
+use self::plan_script::ScriptPlanner;
 use self::planning::Planning;
+use self::rescale::Rescaler;
+use self::script::Scripts;
 use self::service::WorkerFacing;
-use self::sessions::Sessions;
 use self::workers::Workers;
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::node::Context;
 
-/// What the parts of a master have in common.
-struct Shared {
-    node: Context,
-    connectors: ConnectorContext,
-    planner: Planner,
-    planning: Planning,
-    sessions: Sessions,
-    workers: Workers,
-    jobs: Jobs,
-    /// Held while the states that people have asked of nodes are written.
-    keeping_admin_states: Mutex<()>,
-}
-
 /// The master of a cluster, as a part of a [`Node`](crate::node::Node).
 pub struct Master {
-    shared: Arc<Shared>,
+    node: Context,
+    jobs: Arc<Jobs>,
+    admin: Arc<Admin>,
+    scripts: Arc<Scripts>,
     /// Cancelled when it leads no more, and is to take up no further script.
     leads: CancellationToken,
 }
@@ -107,9 +95,8 @@ pub(crate) fn worker_service(current: Current) -> MasterServer<WorkerFacing> {
 }
 
 /// Finds the master that leads, if it is here.
-fn leading(current: &Current) -> Result<Arc<Shared>, Status> {
-    let master = current.borrow().as_ref().map(|master| Arc::clone(&master.shared));
-    master.ok_or_else(|| Status::unavailable("this master does not lead"))
+fn leading(current: &Current) -> Result<Arc<Master>, Status> {
+    current.borrow().clone().ok_or_else(|| Status::unavailable("this master does not lead"))
 }
 
 impl Master {
@@ -118,57 +105,52 @@ impl Master {
     /// # Errors
     /// Where the catalog cannot be read.
     pub(crate) async fn open(node: Context, term: u64) -> Result<Self, Error> {
-        let planner = Planner::new(&node.clock);
-        let sessions = Sessions::open(Arc::clone(&node.files), &planner).await?;
-        let jobs = Jobs::after(past_jobs::list(&node.files).await?, term);
-        let (members, clock) = (Arc::clone(&node.members), Arc::clone(&node.clock));
-        let workers = Workers::new(members, node.caller.clone(), Arc::clone(&clock));
-        if let Some(asked) = AdminStates::read(&node.files).await? {
-            asked.apply(&workers, &*clock);
-        }
-        let shared = Shared {
-            connectors: node.connectors()?,
-            workers,
-            node,
+        let jobs = Arc::new(Jobs::after(past_jobs::list(&node.files).await?, term));
+        let (workers, planning) = (Workers::new(&node), Planning::start()?);
+        let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
+        let planner = Arc::new(ScriptPlanner::open(&node, &workers, &planning).await?);
+        let scripts = Arc::new(Scripts {
+            batch: BatchQueries::new(node.connectors()?, planning),
+            runner: JobRunner::new(&node, &workers, &jobs)?,
+            rescaler: Rescaler::new(&node.clock, &workers, &jobs, &planner),
             planner,
-            planning: Planning::start()?,
-            sessions,
-            jobs,
-            keeping_admin_states: Mutex::default(),
-        };
-        Ok(Self { shared: Arc::new(shared), leads: CancellationToken::new() })
+            admin: Arc::clone(&admin),
+            jobs: Arc::clone(&jobs),
+            node: node.clone(),
+        });
+        Ok(Self { node, jobs, admin, scripts, leads: CancellationToken::new() })
     }
 
     /// Goes on with the scripts that were submitted to the last master and had not ended with it.
     pub fn take_up_submitted(&self) {
-        let take_up = submitted::take_up(Arc::clone(&self.shared));
+        let take_up = submitted::take_up(Arc::clone(&self.scripts));
         tokio::spawn(self.leads.clone().run_until_cancelled_owned(take_up));
     }
 
     /// Lists all jobs with their tasks, newest first.
     pub(crate) fn jobs(&self) -> Vec<rainstorm_proto::client::Job> {
-        self.shared.jobs.list_with_tasks()
+        self.jobs.list_with_tasks()
     }
 
     /// Lists all nodes, with what people have asked of each.
     pub(crate) fn members(&self) -> Vec<MemberStatus> {
-        self.shared.members()
+        self.admin.members()
     }
 
     /// Returns when all jobs have ended, one way or another.
     pub async fn jobs_ended(&self) {
-        self.shared.jobs.all_ended().await;
+        self.jobs.all_ended().await;
     }
 
     /// Leaves the tasks of submitted scripts running for the next master, and stops all other jobs.
     pub(crate) fn resign(&self) {
         self.leads.cancel();
-        self.shared.jobs.resign();
+        self.jobs.resign();
     }
 
     /// Stops all jobs and returns when they have stopped. Submitted scripts go on with the next master.
     pub async fn cancel_jobs(&self) {
         self.leads.cancel();
-        self.shared.jobs.suspend_all().await;
+        self.jobs.suspend_all().await;
     }
 }

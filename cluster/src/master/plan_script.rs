@@ -3,18 +3,24 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use object_store::ObjectStore;
+use rainstorm_engine::Error;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_planner::Planner;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
 use rainstorm_proto::client::ExecuteRequest;
 
 use super::events::Stop;
+use super::job_names;
+use super::planning::Planning;
 use super::run_record::RunRecord;
-use super::script::is_durable;
-use super::{Shared, job_names};
+use super::sessions::Sessions;
+use super::workers::Workers;
 use crate::job::Failure;
+use crate::node::Context;
 
 /// Setting under which the number of tasks per operator is found.
 const PARALLELISM: &str = "parallelism.default";
@@ -52,13 +58,13 @@ impl Again {
     /// Plans one of its jobs, which are numbered from 1, for some number of tasks per operator.
     pub(super) async fn plan(
         &self,
-        shared: &Arc<Shared>,
+        planner: &ScriptPlanner,
         number: usize,
         parallelism: usize,
     ) -> Result<JobGraph, Stop> {
         let mut session = self.session.clone();
         session.settings.fix_parallelism(parallelism);
-        let planned = plan_in(shared, session, &self.request, &self.kept).await?;
+        let planned = planner.plan_in(session, &self.request, &self.kept).await?;
         let jobs = planned.steps.into_iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.graph),
             _ => None,
@@ -68,102 +74,127 @@ impl Again {
     }
 }
 
-/// Plans the script and keeps what it defines.
-pub(super) async fn plan(shared: &Arc<Shared>, request: &ExecuteRequest) -> Result<Planned, Stop> {
-    if request.session.is_empty() {
-        return plan_or_restore(shared, Session::default(), request).await;
-    }
-    let (state, session) = shared.sessions.begin(&request.session).await;
-    let planned = plan_or_restore(shared, session, request).await?;
-    shared.sessions.keep(state, &request.session, planned.session.clone()).await?;
-    Ok(planned)
+/// Plans scripts for the slots that there are.
+pub(super) struct ScriptPlanner {
+    planner: Planner,
+    planning: Planning,
+    sessions: Sessions,
+    workers: Workers,
+    files: Arc<dyn ObjectStore>,
 }
 
-/// Plans the script; one that is restored with the settings that it was started with, as far as no
-/// others are given now.
-async fn plan_or_restore(
-    shared: &Arc<Shared>,
-    session: Session,
-    request: &ExecuteRequest,
-) -> Result<Planned, Stop> {
-    let planned = plan_in(shared, session.clone(), request, &BTreeMap::new()).await?;
-    if request.restore.is_none() {
-        return Ok(planned);
+impl ScriptPlanner {
+    /// Reads the catalog.
+    ///
+    /// # Errors
+    /// Those of [`Sessions::open`].
+    pub(super) async fn open(
+        node: &Context,
+        workers: &Workers,
+        planning: &Planning,
+    ) -> Result<Self, Error> {
+        let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
+        let sessions = Sessions::open(Arc::clone(&files), &planner).await?;
+        Ok(Self { planner, planning: planning.clone(), sessions, workers: workers.clone(), files })
     }
-    // The script itself may give the name.
-    let given = Some(&request.job_name).filter(|name| !name.is_empty());
-    let Some(name) = given.or(planned.job_name.as_ref()) else { return Ok(planned) };
-    job_names::check(name)?;
-    match RunRecord::read(&shared.node.files, name).await? {
-        Some(record) if !record.settings.is_empty() => {
-            plan_in(shared, session, request, &record.settings).await
-        }
-        _ => Ok(planned),
-    }
-}
 
-async fn plan_in(
-    shared: &Arc<Shared>,
-    mut session: Session,
-    request: &ExecuteRequest,
-    kept: &BTreeMap<String, String>,
-) -> Result<Planned, Stop> {
-    let before = session.clone();
-    let script = Script {
-        text: request.text.clone(),
-        base_directory: request.base_directory.clone(),
-        variables: request.variables.clone().into_iter().collect(),
-    };
-    // In a fixed order, so that of several wrong ones always the same is complained about.
-    let given: BTreeMap<_, _> = request.settings.iter().collect();
-    for (key, value) in given {
-        session
-            .settings
-            .set(key, value)
-            .map_err(|invalid| SqlErrors::from(SqlError::from(invalid)))?;
+    /// Plans the script and keeps what it defines.
+    pub(super) async fn plan(&self, request: &ExecuteRequest) -> Result<Planned, Stop> {
+        if request.session.is_empty() {
+            return self.plan_or_restore(Session::default(), request).await;
+        }
+        let (state, session) = self.sessions.begin(&request.session).await;
+        let planned = self.plan_or_restore(session, request).await?;
+        self.sessions.keep(state, &request.session, planned.session.clone()).await?;
+        Ok(planned)
     }
-    let own: BTreeMap<_, _> = changed(&session);
-    for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
-        // One that this build does not know any more has no meaning either.
-        let _ = session.settings.set(key, value);
-    }
-    let settings = changed(&session);
-    let given = session.settings.parallelism().is_some();
-    let slots = shared.workers.total_slots().max(1);
-    if !given {
-        session
-            .settings
-            .set(PARALLELISM, &slots.to_string())
-            .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
-    }
-    let planner = shared.planner.clone();
-    let planned = shared.planning.run(move || {
-        let steps = planner.plan(&mut session, &script);
-        steps.map(|steps| (session, steps))
-    });
-    let (mut session, steps) = planned.await??;
-    let job_name = script_name(&steps, &session);
-    for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
-        if session.settings.get(key).is_ok_and(|now| now == value) {
-            // It is the job's, not the session's choice.
-            let _ = session.settings.reset(key);
+
+    /// Plans the script; one that is restored with the settings that it was started with, as far as no
+    /// others are given now.
+    async fn plan_or_restore(
+        &self,
+        session: Session,
+        request: &ExecuteRequest,
+    ) -> Result<Planned, Stop> {
+        let planned = self.plan_in(session.clone(), request, &BTreeMap::new()).await?;
+        if request.restore.is_none() {
+            return Ok(planned);
+        }
+        // The script itself may give the name.
+        let given = Some(&request.job_name).filter(|name| !name.is_empty());
+        let Some(name) = given.or(planned.job_name.as_ref()) else { return Ok(planned) };
+        job_names::check(name)?;
+        match RunRecord::read(&self.files, name).await? {
+            Some(record) if !record.settings.is_empty() => {
+                self.plan_in(session, request, &record.settings).await
+            }
+            _ => Ok(planned),
         }
     }
-    let by_slots = !given && session.settings.parallelism() == Some(slots);
-    if by_slots {
-        // The number of slots is this script's default, not the session's choice.
-        let _ = session.settings.reset(PARALLELISM);
+
+    async fn plan_in(
+        &self,
+        mut session: Session,
+        request: &ExecuteRequest,
+        kept: &BTreeMap<String, String>,
+    ) -> Result<Planned, Stop> {
+        let before = session.clone();
+        let script = Script {
+            text: request.text.clone(),
+            base_directory: request.base_directory.clone(),
+            variables: request.variables.clone().into_iter().collect(),
+        };
+        // In a fixed order, so that of several wrong ones always the same is complained about.
+        let given: BTreeMap<_, _> = request.settings.iter().collect();
+        for (key, value) in given {
+            session
+                .settings
+                .set(key, value)
+                .map_err(|invalid| SqlErrors::from(SqlError::from(invalid)))?;
+        }
+        let own: BTreeMap<_, _> = changed(&session);
+        for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
+            // One that this build does not know any more has no meaning either.
+            let _ = session.settings.set(key, value);
+        }
+        let settings = changed(&session);
+        let given = session.settings.parallelism().is_some();
+        let slots = self.workers.total_slots().max(1);
+        if !given {
+            session
+                .settings
+                .set(PARALLELISM, &slots.to_string())
+                .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
+        }
+        let planner = self.planner.clone();
+        let planned = self.planning.run(move || {
+            let steps = planner.plan(&mut session, &script);
+            steps.map(|steps| (session, steps))
+        });
+        let (mut session, steps) = planned.await??;
+        let job_name = script_name(&steps, &session);
+        for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
+            if session.settings.get(key).is_ok_and(|now| now == value) {
+                // It is the job's, not the session's choice.
+                let _ = session.settings.reset(key);
+            }
+        }
+        let by_slots = !given && session.settings.parallelism() == Some(slots);
+        if by_slots {
+            // The number of slots is this script's default, not the session's choice.
+            let _ = session.settings.reset(PARALLELISM);
+        }
+        let adapts = session.settings.adapts();
+        let again = Again {
+            session: before,
+            request: request.clone(),
+            kept: kept.clone(),
+            slots,
+            by_slots,
+            adapts,
+        };
+        Ok(Planned { session, steps, job_name, settings, again: Arc::new(again) })
     }
-    let adapts = session.settings.adapts();
-    let again = Again {
-        session: before,
-        request: request.clone(),
-        kept: kept.clone(),
-        slots,
-        by_slots,
-        adapts,
-    };
-    Ok(Planned { session, steps, job_name, settings, again: Arc::new(again) })
 }
 
 /// Returns the name of a script's first job that keeps checkpoints under it, else of its first one.
@@ -186,4 +217,9 @@ fn script_name(steps: &[Step], session: &Session) -> Option<String> {
 fn changed(session: &Session) -> BTreeMap<String, String> {
     let changed = session.settings.changed().filter(|(key, _)| *key != JOB_NAME);
     changed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// Tells whether checkpoints of a job are kept: not where only a client sees its rows.
+pub(super) fn is_durable(plan: &JobPlan) -> bool {
+    !plan.inserts.is_empty()
 }

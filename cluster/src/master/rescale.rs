@@ -8,12 +8,15 @@ use std::time::Duration;
 
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::time::ClockRef;
 use serde::{Deserialize, Serialize};
 
-use super::Shared;
 use super::events::Stop;
 use super::job::Job;
+use super::jobs::Jobs;
 use super::plan_script::Again;
+use super::plan_script::ScriptPlanner;
+use super::workers::Workers;
 use crate::job::{Failure, JobState, Message, PlannedGraph};
 
 /// Time between two looks at the slots that there are.
@@ -60,14 +63,29 @@ fn widths(graph: &JobGraph) -> impl Iterator<Item = usize> {
     graph.stages.iter().map(|stage| stage.parallelism)
 }
 
-impl Shared {
+/// Plans running jobs anew. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct Rescaler {
+    clock: ClockRef,
+    workers: Workers,
+    jobs: Arc<Jobs>,
+    planner: Arc<ScriptPlanner>,
+}
+
+impl Rescaler {
+    pub(super) fn new(
+        clock: &ClockRef,
+        workers: &Workers,
+        jobs: &Arc<Jobs>,
+        planner: &Arc<ScriptPlanner>,
+    ) -> Self {
+        let (clock, jobs, planner) = (Arc::clone(clock), Arc::clone(jobs), Arc::clone(planner));
+        Self { clock, workers: workers.clone(), jobs, planner }
+    }
+
     /// Has the running jobs of a name go on with another number of tasks per operator, and says so once they
     /// do.
-    pub(super) async fn rescale(
-        self: &Arc<Self>,
-        name: &str,
-        parallelism: usize,
-    ) -> Result<String, Stop> {
+    pub(super) async fn rescale(&self, name: &str, parallelism: usize) -> Result<String, Stop> {
         let invalid = |text: String| Stop::from(Failure::new(ErrorKind::Invalid, text));
         let jobs = self.jobs.running_inserts(name);
         if jobs.is_empty() {
@@ -78,7 +96,7 @@ impl Shared {
         for job in jobs {
             let width = self.rescale_job(&job, scale, parallelism).await?;
             widest = widest.max(width);
-            let clock = &self.node.clock;
+            let clock = &self.clock;
             let deadline = clock.instant() + PATIENCE;
             while job.parallelism() != width && !job.state().is_end() {
                 if clock.instant() >= deadline {
@@ -96,14 +114,15 @@ impl Shared {
     /// Has a job change, unless it would stay the same, and returns how many tasks its widest operator will
     /// have.
     async fn rescale_job(
-        self: &Arc<Self>,
+        &self,
         job: &Job,
         scale: Scale,
         parallelism: usize,
     ) -> Result<usize, Stop> {
         let unplanned = || Failure::new(ErrorKind::Bug, "a job that was not planned by a script");
         let scalable = job.scales().ok_or_else(unplanned)?;
-        let graph = Arc::new(scalable.again.plan(self, scalable.number, parallelism).await?);
+        let graph =
+            Arc::new(scalable.again.plan(&self.planner, scalable.number, parallelism).await?);
         let differs = widths(&graph).ne(widths(&scalable.graph));
         job.scales_by(Scalable { graph: Arc::clone(&graph), scale, ..scalable });
         if differs {
@@ -111,30 +130,30 @@ impl Shared {
         }
         Ok(widths(&graph).max().unwrap_or(1))
     }
-}
 
-/// Has a job follow the number of slots until it ends, up to the parallelism that was asked for.
-pub(super) async fn adapt(shared: Arc<Shared>, job: Weak<Job>) {
-    let clock = Arc::clone(&shared.node.clock);
-    let (mut seen, mut due) = (0, clock.instant());
-    loop {
-        clock.sleep(LOOK_INTERVAL).await;
-        let Some(job) = job.upgrade().filter(|job| !job.state().is_end()) else { return };
-        let Some(Scalable { scale, .. }) = job.scales() else { return };
-        let (now, slots) = (clock.instant(), shared.workers.total_slots().max(1));
-        if std::mem::replace(&mut seen, slots) != slots {
-            due = due.max(now + STABLE);
-        }
-        if slots == scale.slots || now < due || job.state() != JobState::Running {
-            continue;
-        }
-        due = now + PAUSE;
-        tracing::info!(job_id = %job.id, slots, "the job follows the number of slots");
-        let scale = Scale { slots, ..scale };
-        if let Err(Stop::Failed(failed)) =
-            shared.rescale_job(&job, scale, scale.parallelism()).await
-        {
-            tracing::warn!(job_id = %job.id, error = failed.message, "the job stays as it is");
+    /// Has a job follow the number of slots until it ends, up to the parallelism that was asked for.
+    pub(super) async fn adapt(self, job: Weak<Job>) {
+        let clock = &self.clock;
+        let (mut seen, mut due) = (0, clock.instant());
+        loop {
+            clock.sleep(LOOK_INTERVAL).await;
+            let Some(job) = job.upgrade().filter(|job| !job.state().is_end()) else { return };
+            let Some(Scalable { scale, .. }) = job.scales() else { return };
+            let (now, slots) = (clock.instant(), self.workers.total_slots().max(1));
+            if std::mem::replace(&mut seen, slots) != slots {
+                due = due.max(now + STABLE);
+            }
+            if slots == scale.slots || now < due || job.state() != JobState::Running {
+                continue;
+            }
+            due = now + PAUSE;
+            tracing::info!(job_id = %job.id, slots, "the job follows the number of slots");
+            let scale = Scale { slots, ..scale };
+            if let Err(Stop::Failed(failed)) =
+                self.rescale_job(&job, scale, scale.parallelism()).await
+            {
+                tracing::warn!(job_id = %job.id, error = failed.message, "the job stays as it is");
+            }
         }
     }
 }

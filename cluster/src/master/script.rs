@@ -4,32 +4,35 @@ mod start;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
-use rainstorm_engine::graph::BatchQuery;
-use rainstorm_engine::memory::MemoryBudget;
-use rainstorm_engine::{Epoch, Error, JobId, batch_query};
+use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
-    ExecuteRequest, Failed, Finished, JobStarted, Progress, Rows, RowsFinished,
+    ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished,
 };
 use tokio::sync::mpsc;
 
+use super::admin::Admin;
 use super::alongside::alongside;
-use super::events::{Events, Stop, rows_started, send, send_rows, show};
+use super::batch::BatchQueries;
+use super::driver::JobRunner;
+use super::events::{Events, Stop, rows_started, send, show};
 use super::job::Job;
+use super::jobs::Jobs;
 use super::jobs::NameClaim;
-use super::plan_script::{Again, Planned, plan};
+use super::plan_script::{Again, Planned, ScriptPlanner, is_durable};
+use super::rescale::Rescaler;
 use super::submitted::{self, Submitted};
-use super::{Shared, analyze, job_names, show_jobs};
+use super::{analyze, job_names, show_jobs};
 use crate::identity::unique_id;
 use crate::job::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
 use crate::membership::table_of_members;
+use crate::node::Context;
 
 /// How often a client hears how its job is getting on.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,50 +41,63 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// Batches of rows that wait for the client.
 const QUEUED_ROWS: usize = 4;
 
-/// Plans a request's script and runs it, telling `events`. `taken_up` is the submission that
-/// goes on with it, where it is one of the last master.
-pub(super) async fn execute(
-    shared: Arc<Shared>,
-    request: ExecuteRequest,
-    taken_up: Option<String>,
-    events: Events,
-) {
-    let last = match run(&shared, request, taken_up, &events).await {
-        Ok(()) => Event::Finished(Finished {}),
-        Err(Stop::Failed(failed)) => Event::Failed(failed),
-        Err(Stop::Cancelled(job)) => {
-            let message = format!("job {job} was cancelled");
-            Event::Failed(Failed { message, ..Failed::default() })
-        }
-        Err(Stop::Gone) => return,
-    };
-    // A client that is gone does not need to hear of the end.
-    let _ = send(&events, last).await;
+/// Runs scripts: hands each step to the part whose business it is.
+pub(super) struct Scripts {
+    pub(super) node: Context,
+    pub(super) jobs: Arc<Jobs>,
+    pub(super) planner: Arc<ScriptPlanner>,
+    pub(super) runner: JobRunner,
+    pub(super) batch: BatchQueries,
+    pub(super) rescaler: Rescaler,
+    pub(super) admin: Arc<Admin>,
 }
 
-async fn run(
-    shared: &Arc<Shared>,
-    request: ExecuteRequest,
-    taken_up: Option<String>,
-    events: &Events,
-) -> Result<(), Stop> {
-    let planned = plan(shared, &request).await?;
-    let mut script = ScriptRun::new(Arc::clone(shared), &request, &planned)?;
-    let steps = planned.steps;
-    script.is_taken_up = taken_up.is_some();
-    script.admit(&steps).await?;
-    if request.detached {
-        let submission = taken_up.unwrap_or_else(|| unique_id().to_string());
-        script.submission = script.named.then_some(submission);
-        return script.detach(&request, steps, events).await;
+impl Scripts {
+    /// Plans a request's script and runs it, telling `events`. `taken_up` is the submission that
+    /// goes on with it, where it is one of the last master.
+    pub(super) async fn execute(
+        self: Arc<Self>,
+        request: ExecuteRequest,
+        taken_up: Option<String>,
+        events: Events,
+    ) {
+        let last = match self.run(request, taken_up, &events).await {
+            Ok(()) => Event::Finished(Finished {}),
+            Err(Stop::Failed(failed)) => Event::Failed(failed),
+            Err(Stop::Cancelled(job)) => {
+                let message = format!("job {job} was cancelled");
+                Event::Failed(Failed { message, ..Failed::default() })
+            }
+            Err(Stop::Gone) => return,
+        };
+        // A client that is gone does not need to hear of the end.
+        let _ = send(&events, last).await;
     }
-    script.steps(steps, events).await
+
+    async fn run(
+        self: Arc<Self>,
+        request: ExecuteRequest,
+        taken_up: Option<String>,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let planned = self.planner.plan(&request).await?;
+        let mut script = ScriptRun::new(self, &request, &planned)?;
+        let steps = planned.steps;
+        script.is_taken_up = taken_up.is_some();
+        script.admit(&steps).await?;
+        if request.detached {
+            let submission = taken_up.unwrap_or_else(|| unique_id().to_string());
+            script.submission = script.named.then_some(submission);
+            return script.detach(&request, steps, events).await;
+        }
+        script.steps(steps, events).await
+    }
 }
 
 /// One run of a script.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct ScriptRun {
-    pub(super) shared: Arc<Shared>,
+    pub(super) scripts: Arc<Scripts>,
     pub(super) name: String,
     /// Whether somebody chose the name, so that checkpoints are worth keeping after the end.
     pub(super) named: bool,
@@ -122,7 +138,11 @@ pub(super) struct ScriptRun {
 }
 
 impl ScriptRun {
-    fn new(shared: Arc<Shared>, request: &ExecuteRequest, planned: &Planned) -> Result<Self, Stop> {
+    fn new(
+        scripts: Arc<Scripts>,
+        request: &ExecuteRequest,
+        planned: &Planned,
+    ) -> Result<Self, Stop> {
         let given_name = Some(request.job_name.clone()).filter(|name| !name.is_empty());
         let name = given_name.clone().or_else(|| planned.job_name.clone());
         let named = name.is_some();
@@ -133,7 +153,7 @@ impl ScriptRun {
             epoch => RestorePoint::Epoch(Epoch(epoch)),
         });
         Ok(Self {
-            shared,
+            scripts,
             name,
             named,
             given_name,
@@ -158,8 +178,8 @@ impl ScriptRun {
 
     /// Returns where the checkpoints of a step's job are.
     pub(super) fn checkpoints(&self, number: usize) -> CheckpointStore {
-        let store = Arc::clone(&self.shared.node.files);
-        CheckpointStore::new(store, self.directory(number), &self.shared.node.writer())
+        let store = Arc::clone(&self.scripts.node.files);
+        CheckpointStore::new(store, self.directory(number), &self.scripts.node.writer())
     }
 
     /// Starts the script and lets it run on without its client, and with the next master if need be.
@@ -173,7 +193,7 @@ impl ScriptRun {
             let given_up = self.given_up.iter();
             let given_up = given_up.map(|(number, checkpoint)| (*number, checkpoint.epoch));
             let submitted = Submitted::new(id, request, given_up.collect());
-            submitted.write(&self.shared.node.files, &self.name).await?;
+            submitted.write(&self.scripts.node.files, &self.name).await?;
         }
         let bounded = steps.iter().all(|step| !matches!(step, Step::Job(job) if !job.bounded));
         let number = self.restored.keys().next_back().copied().unwrap_or(0);
@@ -192,16 +212,16 @@ impl ScriptRun {
             match self.steps(steps, &sink).await {
                 Err(Stop::Failed(failed)) => {
                     tracing::error!(job_id = self.name, error = failed.message, "script failed");
-                    self.shared.jobs.set_aside(&self.name, &failed.message);
+                    self.scripts.jobs.set_aside(&self.name, &failed.message);
                 }
                 Err(Stop::Cancelled(job)) => {
                     tracing::info!(job_id = %job, "script cancelled");
-                    self.shared.jobs.set_aside(&self.name, &format!("job {job} was cancelled"));
+                    self.scripts.jobs.set_aside(&self.name, &format!("job {job} was cancelled"));
                 }
                 Ok(()) | Err(Stop::Gone) => {}
             }
-            if self.named && !self.shared.jobs.are_suspended() {
-                submitted::forget(&self.shared.node.files, &self.name).await;
+            if self.named && !self.scripts.jobs.are_suspended() {
+                submitted::forget(&self.scripts.node.files, &self.name).await;
             }
         });
         send(events, Event::JobStarted(started)).await
@@ -250,7 +270,7 @@ impl ScriptRun {
     fn is_behind(&self, number: usize) -> bool {
         self.is_taken_up
             && self.restored.keys().any(|later| *later > number)
-            && self.shared.jobs.had_finished(self.job_ids[number - 1].as_str())
+            && self.scripts.jobs.had_finished(self.job_ids[number - 1].as_str())
     }
 
     /// Tells whether a step does nothing but show rows to nobody.
@@ -273,59 +293,31 @@ impl ScriptRun {
             Step::Warning { message } => send(events, Event::Warning(message)).await,
             Step::Rows(rows) => show(events, rows.schema(), vec![rows]).await,
             Step::ShowJobs => {
-                let rows = show_jobs::rows(&self.shared.jobs.list())?;
+                let rows = show_jobs::rows(&self.scripts.jobs.list())?;
                 show(events, rows.schema(), vec![rows]).await
             }
             Step::AlterJob { name, parallelism } => {
-                let message = self.shared.rescale(&name, parallelism).await?;
+                let message = self.scripts.rescaler.rescale(&name, parallelism).await?;
                 send(events, Event::Message(message)).await
             }
             Step::ShowMembers => {
-                let rows = table_of_members(&self.shared.members())
+                let rows = table_of_members(&self.scripts.admin.members())
                     .map_err(|error| Error::compute("list members", error))?;
                 show(events, rows.schema(), vec![rows]).await
             }
             Step::AnalyzeJob { name } => {
                 let unknown = || Error::Invalid(format!("there is no job {name}"));
-                let job = self.shared.jobs.find_by_name(&name).ok_or_else(unknown)?;
+                let job = self.scripts.jobs.find_by_name(&name).ok_or_else(unknown)?;
                 analyze::job(&job, events).await
             }
             Step::Batch { query, memory_budget_bytes, analyzed: true } => {
-                analyze::batch(&self.shared, query, memory_budget_bytes, events).await
+                self.scripts.batch.analyze(query, memory_budget_bytes, events).await
             }
             Step::Batch { query, memory_budget_bytes, .. } => {
-                self.batch(query, memory_budget_bytes, events).await
+                self.scripts.batch.run(query, memory_budget_bytes, events).await
             }
             Step::Job(plan) => self.job(number, *plan, events).await,
         }
-    }
-
-    async fn batch(
-        &self,
-        query: Arc<BatchQuery>,
-        memory_budget_bytes: usize,
-        events: &Events,
-    ) -> Result<(), Stop> {
-        let connectors = self.shared.connectors.clone();
-        let failed = |error| Stop::from(Error::of_query(error));
-        let skipped_rows = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&skipped_rows);
-        let memory = Arc::new(MemoryBudget::new(memory_budget_bytes));
-        let answer = async move { batch_query::run(&query, &connectors, &counter, &memory).await };
-        let mut rows = self.shared.planning.spawn(answer).await?.map_err(failed)?;
-        let schema = rows.schema();
-        send(events, rows_started(&schema, None, true)?).await?;
-        while let Some(batch) = rows.try_next().await.map_err(failed)? {
-            send_rows(events, &batch).await?;
-        }
-        let skipped_rows = skipped_rows.load(Ordering::Relaxed);
-        if skipped_rows > 0 {
-            // No job: an id that no other news has.
-            let job_id = unique_id().to_string();
-            let progress = Progress { job_id, skipped_rows, ..Progress::default() };
-            send(events, Event::Progress(progress)).await?;
-        }
-        send(events, Event::RowsFinished(RowsFinished {})).await
     }
 
     async fn job(&self, number: usize, plan: JobPlan, events: &Events) -> Result<(), Stop> {
@@ -386,7 +378,7 @@ impl ScriptRun {
     ) -> Result<(JobState, Option<Failure>), Stop> {
         let mut rows_end = false;
         let mut told_restarts = 0;
-        let mut next_progress = self.shared.node.clock.instant();
+        let mut next_progress = self.scripts.node.clock.instant();
         let mut complaint_due = Some(next_progress + PATIENCE);
         loop {
             next_progress = next_progress + PROGRESS_INTERVAL;
@@ -400,7 +392,7 @@ impl ScriptRun {
                             None => rows_end = true,
                         },
                         ended = job.ended(), if rows_end => return Ok(Some(ended)),
-                        () = self.shared.node.clock.sleep_until(next_progress) => return Ok(None),
+                        () = self.scripts.node.clock.sleep_until(next_progress) => return Ok(None),
                     }
                 }
             };
@@ -421,7 +413,7 @@ impl ScriptRun {
                 Err(stop) => return Err(stop),
             }
             if complaint_due.is_some_and(|due| due <= next_progress)
-                && self.shared.workers.total_slots() == 0
+                && !self.scripts.runner.has_workers()
             {
                 complaint_due = None;
                 send(events, Event::Warning(self.no_workers(plan))).await?;
@@ -432,7 +424,7 @@ impl ScriptRun {
     fn no_workers(&self, plan: &JobPlan) -> String {
         let slots = plan.graph.stages.iter().map(|stage| stage.parallelism).max().unwrap_or(0);
         let plural = if slots == 1 { "" } else { "s" };
-        let address = &self.shared.node.address;
+        let address = &self.scripts.node.address;
         format!("waiting for {slots} slot{plural}: no worker has joined {address}")
     }
 
@@ -445,7 +437,7 @@ impl ScriptRun {
         if self.named {
             return;
         }
-        let store = &self.shared.node.files;
+        let store = &self.scripts.node.files;
         let files = store.list(Some(&self.directory(number))).map_ok(|file| file.location);
         if let Err(error) = store.delete_stream(Box::pin(files)).try_collect::<Vec<_>>().await {
             tracing::warn!(job_id = %id, %error, "checkpoints of a finished job stay");
@@ -469,9 +461,4 @@ impl Drop for CancelledWithScript {
     fn drop(&mut self) {
         self.0.send(Message::Cancel);
     }
-}
-
-/// Tells whether checkpoints of a job are kept: not where only a client sees its rows.
-pub(super) fn is_durable(plan: &JobPlan) -> bool {
-    !plan.inserts.is_empty()
 }

@@ -1,6 +1,5 @@
 //! What workers tell the master.
 
-use std::time::Duration;
 
 use rainstorm_engine::{Attempt, Generation};
 use rainstorm_proto::master::master_server::Master as MasterService;
@@ -9,33 +8,8 @@ use rainstorm_proto::master::{DrainReply, DrainRequest, ReportReply, ReportReque
 use tonic::{Request, Response, Status};
 
 use super::convert;
-use super::{Current, Shared, leading};
+use super::{Current, leading};
 use crate::job::{Message, WorkerId};
-
-/// How long a worker that leaves waits for its tasks to move.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time between two looks whether they have.
-const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
-
-impl Shared {
-    /// Has the jobs on a worker go on with others, gives it nothing new, and returns the names of those that
-    /// are still there after a while.
-    pub(super) async fn drain(&self, worker: &WorkerId) -> Vec<String> {
-        self.workers.leaves(worker);
-        for job in self.jobs.on(worker) {
-            job.send(Message::WorkerLeaves(worker.clone()));
-        }
-        let clock = &self.node.clock;
-        let deadline = clock.instant() + DRAIN_TIMEOUT;
-        let move_away = async {
-            while !self.jobs.on(worker).is_empty() && clock.instant() < deadline {
-                clock.sleep(DRAIN_INTERVAL).await;
-            }
-        };
-        tokio::join!(move_away, self.keep_admin_states());
-        self.jobs.on(worker).iter().map(|job| job.id.as_str().to_owned()).collect()
-    }
-}
 
 /// Takes reports, and moves tasks.
 pub(crate) struct WorkerFacing(pub(super) Current);
@@ -43,7 +17,7 @@ pub(crate) struct WorkerFacing(pub(super) Current);
 #[tonic::async_trait]
 impl MasterService for WorkerFacing {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
-        leading(&self.0)?.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
+        leading(&self.0)?.admin.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
         Ok(Response::new(DrainReply {}))
     }
 

@@ -23,8 +23,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::run_record::RunRecord;
-use super::{Shared, script};
+use super::script::Scripts;
 use crate::job::{CheckpointStore, Head, json};
+use crate::node::Context;
 
 /// How long a master waits for the nodes that hold what a script goes on from. One that has just started knows none.
 const FILES_TIMEOUT: Duration = Duration::from_mins(10);
@@ -67,22 +68,20 @@ impl Submitted {
 
     /// Returns the request with which the script of a name goes on: from its latest checkpoints, or
     /// from the beginning where it has none of its own.
-    async fn request_to_go_on(&self, shared: &Shared, name: &str) -> Result<ExecuteRequest> {
+    async fn request_to_go_on(&self, node: &Context, name: &str) -> Result<ExecuteRequest> {
         let unlike = |reason: String| Error::Restore { what: path(name).to_string(), reason };
         let bytes = BASE64_STANDARD.decode(&self.request);
         let bytes = bytes.map_err(|error| unlike(error.to_string()))?;
         let request = ExecuteRequest::decode(bytes.as_slice());
         let request = request.map_err(|error| unlike(error.to_string()))?;
-        let finished =
-            RunRecord::read(&shared.node.files, name).await?.unwrap_or_default().finished;
+        let finished = RunRecord::read(&node.files, name).await?.unwrap_or_default().finished;
         let steps = Path::from("jobs").join(name).join("steps");
-        let listed = shared.node.files.list_with_delimiter(Some(&steps)).await;
+        let listed = node.files.list_with_delimiter(Some(&steps)).await;
         let listed = listed.map_err(|error| Error::storage(format!("list {steps}"), error))?;
         let mut gets_on = false;
         for step in listed.common_prefixes {
             let number = step.filename().and_then(|number| number.parse::<usize>().ok());
-            let store =
-                CheckpointStore::new(Arc::clone(&shared.node.files), step, &shared.node.writer());
+            let store = CheckpointStore::new(Arc::clone(&node.files), step, &node.writer());
             let held = store.head().await?;
             if let Some(held) = &held {
                 fetch(&store, &held.head).await?;
@@ -116,18 +115,18 @@ pub(super) async fn forget(store: &Arc<dyn ObjectStore>, name: &str) {
 }
 
 /// Starts the scripts again that ran without a client when the last master ended.
-pub(super) async fn take_up(shared: Arc<Shared>) {
-    let names = match names(&shared.node.files).await {
+pub(super) async fn take_up(scripts: Arc<Scripts>) {
+    let names = match names(&scripts.node.files).await {
         Ok(names) => names,
         Err(error) => return tracing::error!(%error, "submitted scripts are not started again"),
     };
-    let shared = &shared;
+    let scripts = &scripts;
     let of_script = |name: String| async move {
-        match go_on(shared, &name).await {
+        match go_on(scripts, &name).await {
             Ok(()) => tracing::info!(job_id = name, "a submitted script goes on"),
             Err(error) => {
                 tracing::error!(job_id = name, %error, "a submitted script does not go on");
-                shared.jobs.set_aside(&name, &error.to_string());
+                scripts.jobs.set_aside(&name, &error.to_string());
             }
         }
     };
@@ -148,18 +147,18 @@ pub(super) async fn names(store: &Arc<dyn ObjectStore>) -> Result<Vec<String>> {
 }
 
 /// Returns the id of a submission and the request by which it goes on; `None` where it has ended by now.
-async fn read(shared: &Shared, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
-    let found = json::read::<Submitted>(&*shared.node.files, &path(name)).await?;
+async fn read(node: &Context, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
+    let found = json::read::<Submitted>(&*node.files, &path(name)).await?;
     let Some((submitted, _)) = found else { return Ok(None) };
-    let request = submitted.request_to_go_on(shared, name).await?;
+    let request = submitted.request_to_go_on(node, name).await?;
     Ok(Some((submitted.id, request)))
 }
 
-async fn go_on(shared: &Arc<Shared>, name: &str) -> Result<()> {
-    let clock = &shared.node.clock;
+async fn go_on(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
+    let clock = &scripts.node.clock;
     let deadline = clock.instant() + FILES_TIMEOUT;
     let found = loop {
-        match read(shared, name).await {
+        match read(&scripts.node, name).await {
             Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
                 tracing::info!(job_id = name, %error, "a submitted script waits for its files");
                 clock.sleep(FILES_INTERVAL).await;
@@ -170,7 +169,7 @@ async fn go_on(shared: &Arc<Shared>, name: &str) -> Result<()> {
     let Some((id, request)) = found else { return Ok(()) };
     // Whoever looks after the script reads what becomes of it in the list of jobs.
     let (events, mut unread) = mpsc::channel(1);
-    tokio::spawn(script::execute(Arc::clone(shared), request, Some(id), events));
+    tokio::spawn(Arc::clone(scripts).execute(request, Some(id), events));
     while let Some(event) = unread.recv().await {
         if let Ok(event) = event
             && let Some(rainstorm_proto::client::execute_event::Event::Failed(failed)) = event.event

@@ -17,7 +17,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::{Master, Shared};
+use super::Master;
 use crate::dial::{Caller, Route};
 use crate::identity::Identity;
 use crate::membership::{Event, Health, Member, Membership, NodeId, Role};
@@ -227,10 +227,7 @@ impl Membership for FakeMembers {
 }
 
 /// Makes a master of these members whose files are in a store.
-pub(super) async fn master(
-    members: &Arc<FakeMembers>,
-    files: &Arc<dyn ObjectStore>,
-) -> Arc<Shared> {
+pub(super) async fn master(members: &Arc<FakeMembers>, files: &Arc<dyn ObjectStore>) -> Master {
     let caller = Caller::default();
     let context = Context {
         records: None,
@@ -244,7 +241,7 @@ pub(super) async fn master(
         files: Arc::clone(files),
         standard_input: false,
     };
-    Master::open(context, 1).await.unwrap().shared
+    Master::open(context, 1).await.unwrap()
 }
 
 /// Makes a store that is empty.

@@ -12,6 +12,7 @@ use crate::dial::{self, Caller};
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::job::{WorkerId, WorkerSlots};
 use crate::membership::{Health, Member, Membership, MembershipRef, Role};
+use crate::node::Context;
 
 /// Workers whose silence is borne, and until when. They get nothing new.
 pub(super) type Maintained = BTreeMap<WorkerId, Instant>;
@@ -29,11 +30,11 @@ pub(super) struct Workers {
 }
 
 impl Workers {
-    pub(super) fn new(membership: MembershipRef, caller: Caller, clock: ClockRef) -> Self {
+    pub(super) fn new(node: &Context) -> Self {
         Self {
-            membership,
-            caller,
-            clock,
+            membership: Arc::clone(&node.members),
+            caller: node.caller.clone(),
+            clock: Arc::clone(&node.clock),
             channels: Arc::default(),
             leaving: Arc::default(),
             maintained: watch::Sender::default(),

@@ -9,26 +9,30 @@ use rainstorm_engine::{Attempt, Error, JobId, OperatorId, Result};
 use tokio::task::JoinError;
 
 use super::Driver;
+use super::preparation::Preparation;
 use crate::job::{CheckpointRef, HeldHead, Kept, Manifest, Message, StatePlace};
 use crate::master::attempts::{AttemptRecord, StoredGraph};
 use crate::master::convert::SharedGraph;
-use crate::master::tables::{homes, prepare, publish};
 
 /// What came of one: `head` as it is now, where it was written, and the answer.
 pub(super) type Stored = Result<(Option<HeldHead>, Message)>;
 
 impl Driver {
     pub(super) fn prepare(&mut self) {
-        let (shared, store) = (Arc::clone(&self.shared), self.store.clone());
-        let (graph, config) = (Arc::clone(&self.run.graph), self.run.config.clone());
-        let (job, sinks) = (Arc::clone(&self.job), Arc::clone(&self.sinks));
-        let last = self.run.last_attempt.take();
+        let preparation = Preparation {
+            runner: self.runner.clone(),
+            tables: Arc::clone(&self.tables),
+            store: self.store.clone(),
+            graph: Arc::clone(&self.run.graph),
+            config: self.run.config.clone(),
+        };
+        let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
         self.storing.spawn(async move {
-            let (held, mut prepared) =
-                prepare(&shared, &sinks, &store, &graph, &config, last.as_ref()).await?;
-            prepared.homes = homes(&shared, &prepared);
+            let (held, mut prepared) = preparation.prepare(last.as_ref()).await?;
+            prepared.homes = preparation.homes(&prepared);
+            let runner = preparation.runner;
             if last.is_some()
-                && let Some(told) = shared.jobs.inherited(job.id.as_str())
+                && let Some(told) = runner.jobs.inherited(job.id.as_str())
             {
                 job.inherits(told);
             }
@@ -36,14 +40,14 @@ impl Driver {
                 job.adopts(last.record.run);
             }
             if let Some(manifest) = &prepared.restored {
-                job.committed(manifest.checkpoint.epoch, shared.node.clock.now_ms());
+                job.committed(manifest.checkpoint.epoch, runner.node.clock.now_ms());
             }
             Ok((held, Message::Prepared(Box::new(prepared))))
         });
     }
 
     pub(super) fn claim_attempt(&mut self, attempt: Attempt, graph: SharedGraph, counts: Counts) {
-        let (shared, job) = (Arc::clone(&self.shared), Arc::clone(&self.job));
+        let (node, job) = (self.runner.node.clone(), Arc::clone(&self.job));
         let (store, held) = (self.store.clone(), self.held.clone());
         let submission = self.run.submission.clone().unwrap_or_default();
         self.storing.spawn(async move {
@@ -56,7 +60,7 @@ impl Driver {
                 anew: held.anew,
                 counts,
                 scale: job.scales().map(|scalable| scalable.scale).unwrap_or_default(),
-                graph: StoredGraph::new(&graph, &shared)?,
+                graph: StoredGraph::new(&graph, &node)?,
             };
             let held = store.claim_attempt(&held, attempt, &record).await?;
             Ok((Some(held), Message::AttemptClaimed))
@@ -78,8 +82,8 @@ impl Driver {
         let superseded = std::mem::take(&mut self.run.supersedes);
         let is_savepoint = kept == Kept::ForGood;
         self.savepoint = is_savepoint.then(|| format!("/{}", store.path_of(&checkpoint)));
-        let leader_epoch = self.shared.jobs.leader_epoch();
-        let clock = Arc::clone(&self.shared.node.clock);
+        let leader_epoch = self.runner.jobs.leader_epoch();
+        let clock = Arc::clone(&self.runner.node.clock);
         self.storing.spawn(async move {
             for other in superseded {
                 other.forget(leader_epoch).await?;
@@ -103,12 +107,11 @@ impl Driver {
         committables: BTreeMap<OperatorId, Vec<Committable>>,
     ) {
         let id = CommitId { job: self.writes_as(), ..id };
-        let (shared, graph) = (Arc::clone(&self.shared), Arc::clone(&self.run.graph));
+        let (tables, graph) = (Arc::clone(&self.tables), Arc::clone(&self.run.graph));
         // It may take another attempt, which repeats the commit.
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
-        let sinks = Arc::clone(&self.sinks);
         self.storing.spawn(async move {
-            publish(&shared, &sinks, &graph, &id, &committables).await?;
+            tables.publish(&graph, &id, &committables).await?;
             // Whoever starts from it need not publish anything.
             if let Some(savepoint) = savepoint {
                 job.saved(savepoint);

@@ -11,11 +11,11 @@ use tokio::sync::mpsc;
 use super::{ScriptRun, is_durable};
 use crate::job::{CheckpointStore, JobConfig};
 use crate::master::attempts::LastAttempt;
-use crate::master::driver::{JobRun, drive};
+use crate::master::driver::JobRun;
 use crate::master::events::Stop;
 use crate::master::job::Job;
 use crate::master::job_names;
-use crate::master::rescale::{self, Scalable, Scale};
+use crate::master::rescale::{Scalable, Scale};
 
 impl ScriptRun {
     /// Starts it as it is planned, or as the last master had it running.
@@ -25,22 +25,22 @@ impl ScriptRun {
         plan: &JobPlan,
         results: Option<mpsc::Sender<Bytes>>,
     ) -> Result<Arc<Job>, Stop> {
-        let (shared, store) = (&self.shared, self.checkpoints(number));
+        let (scripts, store) = (&self.scripts, self.checkpoints(number));
         let last_attempt = match self.submission.as_ref().filter(|_| self.is_taken_up) {
-            Some(submission) => LastAttempt::read(shared, &store, submission).await?,
+            Some(submission) => LastAttempt::read(&scripts.node, &store, submission).await?,
             None => None,
         };
         let config = self.config(number, plan, last_attempt.as_ref());
-        let now = shared.node.clock.now_ms();
+        let now = scripts.node.clock.now_ms();
         let (job, messages) =
-            shared.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
+            scripts.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
         let scalable = self.scalable(number, plan, last_attempt.as_ref());
         let graph = Arc::clone(&scalable.graph);
         if config.durable {
             job.scales_by(scalable);
         }
         if config.durable && self.again.adapts {
-            tokio::spawn(rescale::adapt(Arc::clone(shared), Arc::downgrade(&job)));
+            tokio::spawn(scripts.rescaler.clone().adapt(Arc::downgrade(&job)));
         }
         let run = JobRun {
             is_named: self.named && config.durable,
@@ -52,7 +52,7 @@ impl ScriptRun {
             submission: self.submission.clone(),
             last_attempt,
         };
-        tokio::spawn(drive(Arc::clone(shared), Arc::clone(&job), run, messages));
+        tokio::spawn(scripts.runner.clone().drive(Arc::clone(&job), run, messages));
         Ok(job)
     }
 

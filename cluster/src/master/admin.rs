@@ -14,19 +14,26 @@ use rainstorm_engine::time::{Clock, TimestampMs};
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::membership::MemberStatus;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
 
-use super::Shared;
+use super::jobs::Jobs;
 use super::workers::Workers;
+use crate::job::Message;
 use crate::job::{WorkerId, json};
 use crate::membership::boot_of;
+use crate::node::Context;
 
 /// The version of the layout.
 const FORMAT: u16 = 1;
+/// How long a worker that leaves waits for its tasks to move.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time between two looks whether they have.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Nodes that get nothing new.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct AdminStates {
+struct AdminStates {
     format: u16,
     /// Which start of each node is drained: the next one takes tasks again.
     drained: BTreeMap<String, u64>,
@@ -45,7 +52,7 @@ impl AdminStates {
     ///
     /// # Errors
     /// `Storage`.
-    pub(super) async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
+    async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
         match json::read::<Self>(&**store, &path()).await {
             Ok(states) => Ok(states.map(|(states, _)| states).filter(|it| it.format == FORMAT)),
             Err(error @ Error::Restore { .. }) => {
@@ -57,11 +64,7 @@ impl AdminStates {
     }
 
     /// Returns what is asked of the workers now, of those that `boots` has with their last start.
-    pub(super) fn of(
-        workers: &Workers,
-        boots: &BTreeMap<WorkerId, u64>,
-        clock: &dyn Clock,
-    ) -> Self {
+    fn of(workers: &Workers, boots: &BTreeMap<WorkerId, u64>, clock: &dyn Clock) -> Self {
         let (now, now_ms) = (clock.instant(), clock.now_ms());
         let name = |node: &WorkerId| node.as_str().to_owned();
         let drained = boots.iter().filter(|(node, boot)| workers.is_leaving(node, **boot));
@@ -76,7 +79,7 @@ impl AdminStates {
     }
 
     /// Asks the same of the workers.
-    pub(super) fn apply(self, workers: &Workers, clock: &dyn Clock) {
+    fn apply(self, workers: &Workers, clock: &dyn Clock) {
         let (now, now_ms) = (clock.instant(), clock.now_ms());
         workers.leave(self.drained.into_iter().map(|(name, boot)| (WorkerId::new(&name), boot)));
         for (name, until) in self.maintained {
@@ -86,7 +89,57 @@ impl AdminStates {
     }
 }
 
-impl Shared {
+/// Takes nodes out of service.
+pub(super) struct Admin {
+    node: Context,
+    workers: Workers,
+    jobs: Arc<Jobs>,
+    /// Held while the states are written.
+    keeping: Mutex<()>,
+}
+
+impl Admin {
+    /// Asks of the workers what the last master has asked of them.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub(super) async fn open(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Result<Self> {
+        if let Some(asked) = AdminStates::read(&node.files).await? {
+            asked.apply(workers, &*node.clock);
+        }
+        let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
+        Ok(Self { node, workers, jobs, keeping: Mutex::default() })
+    }
+
+    /// Tells whether another worker could take the tasks of this one.
+    pub(super) fn can_spare(&self, worker: &WorkerId) -> bool {
+        self.workers.slots(&BTreeMap::new()).iter().any(|other| other.worker != *worker)
+    }
+
+    /// Has the jobs on a worker go on with others, gives it nothing new, and returns the names of those that
+    /// are still there after a while.
+    pub(super) async fn drain(&self, worker: &WorkerId) -> Vec<String> {
+        self.workers.leaves(worker);
+        for job in self.jobs.on(worker) {
+            job.send(Message::WorkerLeaves(worker.clone()));
+        }
+        let clock = &self.node.clock;
+        let deadline = clock.instant() + DRAIN_TIMEOUT;
+        let move_away = async {
+            while !self.jobs.on(worker).is_empty() && clock.instant() < deadline {
+                clock.sleep(DRAIN_INTERVAL).await;
+            }
+        };
+        tokio::join!(move_away, self.keep());
+        self.jobs.on(worker).iter().map(|job| job.id.as_str().to_owned()).collect()
+    }
+
+    /// Bears a node's silence for a while, and gives it nothing new meanwhile.
+    pub(super) async fn maintain(&self, node: WorkerId, duration: Duration) {
+        self.workers.maintain(node, self.node.clock.instant() + duration);
+        self.keep().await;
+    }
+
     /// Lists all nodes, with what people have asked of each.
     pub(super) fn members(&self) -> Vec<MemberStatus> {
         let mut members = self.node.members.list();
@@ -110,9 +163,9 @@ impl Shared {
     }
 
     /// Writes down what is asked of nodes, for the next master.
-    pub(super) async fn keep_admin_states(&self) {
+    async fn keep(&self) {
         // What is written last is what is asked last.
-        let _one_at_a_time = self.keeping_admin_states.lock().await;
+        let _one_at_a_time = self.keeping.lock().await;
         let members = self.node.members.list().into_iter();
         let boots = members.map(|it| (WorkerId::new(&it.name), boot_of(it.incarnation))).collect();
         let states = AdminStates::of(&self.workers, &boots, &*self.node.clock);
@@ -132,22 +185,20 @@ mod tests {
         let (members, files) = (Arc::new(FakeMembers::default()), files());
         let join = |name| members.join(name, 3, "127.0.0.1:1");
         ["drained", "maintained", "works"].into_iter().for_each(join);
-        let first = master(&members, &files).await;
+        let first = master(&members, &files).await.admin;
         assert_eq!(first.drain(&WorkerId::new("drained")).await, Vec::<String>::new());
-        let until = first.node.clock.instant() + Duration::from_hours(1);
-        first.workers.maintain(WorkerId::new("maintained"), until);
-        first.keep_admin_states().await;
-        let next = master(&members, &files).await;
-        for shared in [first, next] {
-            let slots = shared.workers.slots(&BTreeMap::new());
+        first.maintain(WorkerId::new("maintained"), Duration::from_hours(1)).await;
+        let next = master(&members, &files).await.admin;
+        for admin in [first, next] {
+            let slots = admin.workers.slots(&BTreeMap::new());
             let taking: Vec<_> = slots.iter().map(|slots| slots.worker.as_str()).collect();
             assert_eq!(taking, ["works"]);
-            let states = shared.members().into_iter().map(|it| it.admin_state);
+            let states = admin.members().into_iter().map(|it| it.admin_state);
             assert_eq!(states.collect::<Vec<_>>(), ["drained", "maintenance", "in-service"]);
         }
         // One that starts anew is another one.
         members.die("drained");
         members.join("drained", 4, "127.0.0.1:1");
-        assert_eq!(master(&members, &files).await.members()[2].admin_state, "in-service");
+        assert_eq!(master(&members, &files).await.admin.members()[2].admin_state, "in-service");
     }
 }

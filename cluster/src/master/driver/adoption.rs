@@ -12,9 +12,10 @@ use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::{Attempt, Epoch, JobId, Result};
 use rainstorm_proto::worker::{self as wire, AdoptReply, AdoptRequest};
 
-use super::attempts::{AttemptRecord, LastAttempt};
-use super::{Shared, convert};
+use super::JobRunner;
 use crate::job::{Adopted, CheckpointStore, HeldHead, WorkerId};
+use crate::master::attempts::{AttemptRecord, LastAttempt};
+use crate::master::convert;
 
 /// How long workers may take to say what they run.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,7 +25,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// # Errors
 /// `Storage`.
 pub(super) async fn adopt(
-    shared: &Shared,
+    runner: &JobRunner,
     store: &CheckpointStore,
     job: &JobId,
     last: &LastAttempt,
@@ -34,11 +35,11 @@ pub(super) async fn adopt(
         return Ok(None);
     }
     let found = tokio::select! {
-        found = find_tasks(shared, job, record, graph) => found,
-        () = shared.node.clock.sleep(ANSWER_TIMEOUT) => None,
+        found = find_tasks(runner, job, record, graph) => found,
+        () = runner.node.clock.sleep(ANSWER_TIMEOUT) => None,
     };
     let Some(adopted) = found else { return Ok(None) };
-    let Some(mut held) = store.adopt(head, shared.jobs.leader_epoch()).await? else {
+    let Some(mut held) = store.adopt(head, runner.jobs.leader_epoch()).await? else {
         return Ok(None);
     };
     held.anew = record.anew;
@@ -47,16 +48,16 @@ pub(super) async fn adopt(
 
 /// Asks all workers, until each task is found.
 async fn find_tasks(
-    shared: &Shared,
+    runner: &JobRunner,
     job: &JobId,
     record: &AttemptRecord,
     graph: &JobGraph,
 ) -> Option<Adopted> {
     let AttemptRecord { run, generation, attempt, counts, .. } = *record;
-    let (job_id, leader_epoch) = (job.as_str().to_owned(), shared.jobs.leader_epoch());
+    let (job_id, leader_epoch) = (job.as_str().to_owned(), runner.jobs.leader_epoch());
     let wanted = wire::Attempt { job_id, generation, attempt, run, leader_epoch };
-    let workers = shared.workers.staying().into_iter();
-    let mut answers: FuturesUnordered<_> = workers.map(|it| ask(shared, it, &wanted)).collect();
+    let workers = runner.workers.staying().into_iter();
+    let mut answers: FuturesUnordered<_> = workers.map(|it| ask(runner, it, &wanted)).collect();
     let tasks: usize = graph.stages.iter().map(|stage| stage.parallelism).sum();
     let (mut placement, mut triggered) = (BTreeMap::new(), Epoch(0));
     while placement.len() < tasks {
@@ -70,11 +71,11 @@ async fn find_tasks(
 
 /// Returns what a worker has of an attempt, if anything.
 async fn ask(
-    shared: &Shared,
+    runner: &JobRunner,
     worker: WorkerId,
     attempt: &wire::Attempt,
 ) -> Option<(WorkerId, AdoptReply)> {
     let request = AdoptRequest { attempt: Some(attempt.clone()) };
-    let reply = shared.workers.client(&worker).ok()?.adopt(request).await.ok()?;
+    let reply = runner.workers.client(&worker).ok()?.adopt(request).await.ok()?;
     Some((worker, reply.into_inner()))
 }
