@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectStore as _, PutMode};
 use serde_json::{Value, json};
@@ -23,12 +22,21 @@ const READS_AT_ONCE: usize = 8;
 /// How often the commits are listed anew where one that was listed has been replaced meanwhile.
 const LISTINGS_MAX: usize = 4;
 
-/// All commits of a table, in their order.
+/// The commits of a table in their order: all, or those since it was last replaced.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CommitLog {
     /// With their numbers, apart from those that do nothing any more.
     commits: Vec<(u64, Commit)>,
     end: LogEnd,
+}
+
+/// How far back the commits of a table are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Since {
+    /// To know of every author.
+    Beginning,
+    /// To know the table's files.
+    LastOverwrite,
 }
 
 /// What has to be known of a table's commits to add another one.
@@ -38,6 +46,8 @@ pub(super) struct LogEnd {
     next: u64,
     /// By job and sink.
     sinks: HashMap<(String, String), SinkEnd>,
+    /// Who has rolled back, ever.
+    roll_backs: Vec<Author>,
 }
 
 /// How far a sink of a job has come.
@@ -89,6 +99,12 @@ impl LogEnd {
         let sink = self.sinks.entry((author.job.clone(), author.sink.clone())).or_default();
         let last = sink.epochs.entry(author.generation).or_default();
         *last = author.epoch.max(*last);
+        if let Some(roll_backs) = &commit.roll_backs {
+            self.roll_backs.clone_from(roll_backs);
+        }
+        if commit.change == Change::RollBack {
+            self.roll_backs.push(author.clone());
+        }
         if commit.change == Change::Overwrite {
             sink.overwrote = sink.overwrote.max(Some(author.generation));
         }
@@ -103,12 +119,14 @@ impl LogEnd {
                 return Ok(None);
             }
             let number = self.next;
-            if create(place, Numbers::one(number), &commit.to_json()).await? {
+            let roll_backs = (commit.change == Change::Overwrite).then(|| self.roll_backs.clone());
+            let content = Commit { roll_backs, ..commit.clone() }.to_json();
+            if create(place, Numbers::one(number), &content).await? {
                 if !was_packed(place, number).await? {
                     self.note(number, commit);
                     return Ok(Some(number));
                 }
-                *self = CommitLog::list(place).await?.end;
+                *self = CommitLog::list(place, Since::Beginning).await?.end;
             } else {
                 self.catch_up(place).await?;
             }
@@ -128,7 +146,7 @@ impl LogEnd {
             }
         }
         if self.next == before {
-            *self = CommitLog::list(place).await?.end;
+            *self = CommitLog::list(place, Since::Beginning).await?.end;
         }
         Ok(())
     }
@@ -141,6 +159,7 @@ impl CommitLog {
         &mut self,
         place: &Place,
         names: impl Iterator<Item = &String>,
+        since: Since,
     ) -> Result<Option<String>> {
         let files: BTreeSet<_> = names.filter_map(|name| Numbers::of_name(name)).collect();
         let last = self.end.next.checked_sub(1);
@@ -149,14 +168,27 @@ impl CommitLog {
             *self = Self::default();
         }
         let cover = packs::cover(&files, self.end.next);
-        let reads = cover.iter().map(|file| read(place, *file));
-        let reads = futures::stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
-        let read = reads.try_collect::<Vec<_>>().await?;
-        if let Some(gone) = read.iter().position(Option::is_none) {
-            return Ok(Some(cover[gone].name()));
+        let mut newest_first = Vec::new();
+        let mut rest = cover.as_slice();
+        while !rest.is_empty() {
+            // Few at first: they may be all that is needed.
+            let (older, files) = rest
+                .split_at(rest.len().saturating_sub(newest_first.len().clamp(1, READS_AT_ONCE)));
+            rest = older;
+            let found =
+                futures::future::try_join_all(files.iter().map(|file| read(place, *file))).await?;
+            for (file, commits) in files.iter().zip(found).rev() {
+                let Some(commits) = commits else { return Ok(Some(file.name())) };
+                if since == Since::LastOverwrite
+                    && commits.iter().any(|(_, it)| it.roll_backs.is_some())
+                {
+                    rest = &[];
+                }
+                newest_first.push(commits);
+            }
         }
         let next = self.end.next;
-        for (number, commit) in read.into_iter().flatten().flatten() {
+        for (number, commit) in newest_first.into_iter().rev().flatten() {
             if number >= next {
                 self.add(number, commit);
             }
@@ -171,12 +203,12 @@ impl CommitLog {
     }
 
     /// Lists and reads the commits of a table.
-    pub(super) async fn list(place: &Place) -> Result<Self> {
+    pub(super) async fn list(place: &Place, since: Since) -> Result<Self> {
         let folder = place.path.clone().join(FOLDER);
         let mut gone = None;
         for _ in 0..LISTINGS_MAX {
             let mut log = Self::default();
-            gone = log.read_on(place, place.list(&folder).await?.keys()).await?;
+            gone = log.read_on(place, place.list(&folder).await?.keys(), since).await?;
             if gone.is_none() {
                 return Ok(log);
             }
@@ -201,7 +233,7 @@ impl CommitLog {
         if number == Some(expected) {
             self.commits.push((expected, commit));
         } else {
-            *self = Self::list(place).await?;
+            *self = Self::list(place, Since::Beginning).await?;
         }
         Ok(number)
     }
@@ -256,11 +288,10 @@ impl CommitLog {
 
     /// Returns the commits that no other one undoes.
     fn standing(&self) -> Vec<&Commit> {
-        let all = || self.commits.iter().map(|(_, commit)| commit);
-        let roll_backs = all().filter(|commit| commit.change == Change::RollBack);
-        let roll_backs = roll_backs.collect::<Vec<_>>();
+        let roll_backs: Vec<_> =
+            self.end.roll_backs.iter().cloned().map(Commit::roll_back).collect();
         let is_undone = |commit: &Commit| roll_backs.iter().any(|other| other.undoes(commit));
-        all().filter(|commit| !is_undone(commit)).collect()
+        self.commits.iter().map(|(_, commit)| commit).filter(|commit| !is_undone(commit)).collect()
     }
 
     /// Returns the names of the files that an author's commit replaced.

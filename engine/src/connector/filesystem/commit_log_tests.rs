@@ -106,3 +106,35 @@ async fn a_table_that_was_removed_begins_anew_for_all_who_write_it() {
     // Whoever follows the table reads on from the last number.
     assert_eq!(commits(&table).last().unwrap(), "_commits/00000000000000000004");
 }
+
+/// Replaces the table by one row, and returns what the job made ready.
+async fn overwrite(table: &Table, job: &str, row: &str) -> Vec<crate::connector::Committable> {
+    let ready = table.stage(&table.overwriting(), &format!("{job}-1-1-0"), &[row]).await;
+    table.overwriting().commit(&last(job, 1), &ready).await.unwrap();
+    ready
+}
+
+#[tokio::test]
+async fn commits_before_the_last_overwrite_are_not_read() {
+    let table = Table::csv();
+    commit(&table, &table.sink(), "j", 1..12).await;
+    let old = commits(&table);
+    overwrite(&table, "a", "7").await;
+    for name in old {
+        std::fs::write(table.directory.path().join("t").join(name), "damaged").unwrap();
+    }
+    overwrite(&table, "b", "8").await;
+    assert_eq!(table.rows().await, ["8"]);
+}
+
+#[tokio::test]
+async fn what_comes_late_stays_out_across_overwrites() {
+    let table = Table::csv();
+    commit(&table, &table.sink(), "j", 1..3).await;
+    table.sink().roll_back(&id("j", 2, 1, false)).await.unwrap();
+    let first = overwrite(&table, "a", "7").await;
+    overwrite(&table, "b", "8").await;
+    table.overwriting().commit(&last("a", 1), &first).await.unwrap();
+    commit(&table, &table.sink(), "j", 3..4).await;
+    assert_eq!(table.rows().await, ["8"]);
+}

@@ -51,6 +51,20 @@ impl Author {
         }
     }
 
+    fn to_json(&self) -> Value {
+        let Self { job, sink, generation, epoch } = self;
+        json!({ "job": job, "sink": sink, "generation": generation, "epoch": epoch })
+    }
+
+    fn of_json(author: &Value) -> Option<Self> {
+        Some(Self {
+            job: author.get("job")?.as_str()?.to_owned(),
+            sink: author.get("sink")?.as_str()?.to_owned(),
+            generation: author.get("generation")?.as_u64()?,
+            epoch: author.get("epoch")?.as_u64()?,
+        })
+    }
+
     /// Tells whether it is the same sink of the same job.
     pub(super) fn is_beside(&self, other: &Self) -> bool {
         (&self.job, &self.sink) == (&other.job, &other.sink)
@@ -95,6 +109,8 @@ pub(super) struct Commit {
     pub(super) files: Vec<TableFile>,
     /// Where partitions are marked as time goes on, how far it was.
     pub(super) times: Option<Times>,
+    /// Who had rolled back before it, where it replaces the table: with that, readers need no commit before it.
+    pub(super) roll_backs: Option<Vec<Author>>,
 }
 
 /// How far time was at a commit.
@@ -109,7 +125,13 @@ pub(super) struct Times {
 impl Commit {
     /// Makes the commit with which a job goes back to its author's epoch.
     pub(super) fn roll_back(author: Author) -> Self {
-        Self { author: Some(author), change: Change::RollBack, files: Vec::new(), times: None }
+        Self {
+            author: Some(author),
+            change: Change::RollBack,
+            files: Vec::new(),
+            times: None,
+            roll_backs: None,
+        }
     }
 
     /// Tells whether this commit undoes another one.
@@ -123,14 +145,14 @@ impl Commit {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let author = self.author.as_ref().map(|author| {
-            let Author { job, sink, generation, epoch } = author;
-            json!({ "job": job, "sink": sink, "generation": generation, "epoch": epoch })
-        });
+        let author = self.author.as_ref().map(Author::to_json);
         let files = self.files.iter().map(TableFile::to_json).collect::<Vec<_>>();
         let mut json = json!({ "author": author, "change": self.change.name(), "files": files });
         if let Some(Times { published_ms, reached_ms }) = self.times {
             json["times"] = json!({ "published_ms": published_ms, "reached_ms": reached_ms });
+        }
+        if let Some(roll_backs) = &self.roll_backs {
+            json["roll_backs"] = roll_backs.iter().map(Author::to_json).collect();
         }
         json
     }
@@ -138,19 +160,16 @@ impl Commit {
     pub(super) fn of_json(value: &Value) -> Option<Self> {
         let author = match value.get("author") {
             None | Some(Value::Null) => None,
-            Some(author) => Some(Author {
-                job: author.get("job")?.as_str()?.to_owned(),
-                sink: author.get("sink")?.as_str()?.to_owned(),
-                generation: author.get("generation")?.as_u64()?,
-                epoch: author.get("epoch")?.as_u64()?,
-            }),
+            Some(author) => Some(Author::of_json(author)?),
         };
         let files = value.get("files")?.as_array()?.iter().map(TableFile::of_json);
         let times = value.get("times").map(|times| {
             let published_ms = times.get("published_ms")?.as_i64()?;
             Some(Times { published_ms, reached_ms: times.get("reached_ms")?.as_i64()? })
         });
+        let roll_backs = value.get("roll_backs").and_then(Value::as_array);
         Some(Self {
+            roll_backs: roll_backs.and_then(|all| all.iter().map(Author::of_json).collect()),
             times: times.flatten(),
             author,
             change: Change::of_name(value.get("change")?.as_str()?)?,
@@ -170,7 +189,7 @@ pub(super) mod tests {
     pub(in super::super) fn commit(epoch: u64, change: Change, files: &[&str]) -> Commit {
         let file = |name: &&str| TableFile { name: (*name).to_owned(), rows: Some(1), bytes: 2 };
         let files = files.iter().map(file).collect();
-        Commit { author: Some(author(1, epoch)), change, files, times: None }
+        Commit { author: Some(author(1, epoch)), change, files, times: None, roll_backs: None }
     }
 
     #[test]
@@ -179,6 +198,7 @@ pub(super) mod tests {
         assert_eq!(Commit::of_json(&roll_back.to_json()), Some(roll_back));
         let mut commit = commit(3, Change::Overwrite, &["a", "b"]);
         assert_eq!(Commit::of_json(&commit.to_json()), Some(commit.clone()));
+        commit.roll_backs = Some(vec![author(2, 1)]);
         commit.author = None;
         commit.files[0].rows = None;
         commit.times = Some(Times { published_ms: 5, reached_ms: i64::MIN });

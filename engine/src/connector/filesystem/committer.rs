@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt};
+use object_store::ObjectMeta;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use serde_json::{Value, json};
 
-use super::commit_log::{CommitLog, LogEnd, folders, pack};
+use super::commit_log::{CommitLog, LogEnd, Since, folders, pack};
 use super::commits::{Author, Change, Commit, TableFile, Times};
 use super::packs::FOLDER;
 use super::partition_commit::PartitionCommit;
@@ -100,14 +101,18 @@ impl Committer<'_> {
 
     /// Keeps the files of one checkpoint until the job ends, and replaces the table then.
     async fn overwrite(&self, id: &CommitId, mut staged: Vec<Staged>) -> Result<()> {
+        self.hold(id, &staged).await?;
         if !id.last {
-            return self.hold(id, &staged).await;
+            return Ok(());
         }
         let author = Author::new(id, self.sink);
-        let mut log = CommitLog::list(self.place).await?;
+        staged.extend(self.held(id).await?);
+        let mut log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+        if !self.is_unpublished(id, &staged).await? {
+            log = CommitLog::list(self.place, Since::Beginning).await?;
+        }
         let mut published = None;
         if !log.end().contains(&author) {
-            staged.extend(self.held(id).await?);
             self.begin(&mut log).await?;
             let time = Some(TimestampMs::MAX);
             let commit = self.put_in_place(author.clone(), Change::Overwrite, staged, time).await?;
@@ -123,9 +128,20 @@ impl Committer<'_> {
         self.clean_up(id).await
     }
 
+    /// Tells whether it is certain, without a look at old commits, that neither this generation nor a later one has
+    /// replaced the table. This one would have moved its staged files; a later one would have left a list, which goes
+    /// only after those files.
+    async fn is_unpublished(&self, id: &CommitId, staged: &[Staged]) -> Result<bool> {
+        let Some(first) = staged.first() else { return Ok(false) };
+        let lists = self.held_lists(id).await?;
+        let mut makers = lists.keys().filter_map(|name| maker_of_held(name));
+        Ok(makers.all(|(generation, _)| generation <= id.generation)
+            && self.place.head(&join(&self.place.path, &first.name)?).await?.is_some())
+    }
+
     /// Finds out what there is before the first commit of a run.
     async fn look(&self, id: &CommitId) -> Result<Known> {
-        let log = CommitLog::list(self.place).await?;
+        let log = CommitLog::list(self.place, Since::Beginning).await?;
         let mut known = Partitions::default();
         if let Some(partitions) = self.partitions.filter(|partitions| partitions.follows_time()) {
             let (begun, reached_ms) = log.folders_until(id, self.sink);
@@ -181,7 +197,7 @@ impl Committer<'_> {
             return Ok(());
         }
         let author = Author::new(id, self.sink);
-        let mut log = CommitLog::list(self.place).await?;
+        let mut log = CommitLog::list(self.place, Since::Beginning).await?;
         self.begin(&mut log).await?;
         let published = log.publish(self.place, Commit::roll_back(author.clone())).await?;
         self.delete(log.undone_by(&author)).await?;
@@ -202,7 +218,7 @@ impl Committer<'_> {
         let files = all.into_iter().filter(|(name, _)| !is_hidden(name));
         let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
         let files = files.collect();
-        Ok(Commit { author: None, change: Change::Append, files, times: None })
+        Ok(Commit { author: None, change: Change::Append, files, times: None, roll_backs: None })
     }
 
     /// Moves staged files to their places, and makes the commit that names them there.
@@ -220,7 +236,7 @@ impl Committer<'_> {
         let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
         let reached_ms = time.unwrap_or(TimestampMs::MIN);
         let times = follows_time.then_some(Times { published_ms: self.now_ms, reached_ms });
-        Ok(Commit { author: Some(author), change, files, times })
+        Ok(Commit { author: Some(author), change, files, times, roll_backs: None })
     }
 
     /// Puts a mark into the partitions that are complete now: again into those that this commit
@@ -285,6 +301,10 @@ impl Committer<'_> {
         format!("{}/_held/{}/{}", FOLDER, self.sink, id.job)
     }
 
+    async fn held_lists(&self, id: &CommitId) -> Result<BTreeMap<String, ObjectMeta>> {
+        self.place.list(&join(&self.place.path, &self.held_folder(id))?).await
+    }
+
     /// Names the list of what a commit holds back: by the generation that made it too, for what
     /// one generation made may not be what the one that finishes goes on from.
     fn held_name(&self, id: &CommitId) -> String {
@@ -303,9 +323,8 @@ impl Committer<'_> {
 
     /// Returns what the checkpoints made ready that this one goes on from.
     async fn held(&self, id: &CommitId) -> Result<Vec<Staged>> {
-        let folder = join(&self.place.path, &self.held_folder(id))?;
         let mut held = Vec::new();
-        for (name, meta) in self.place.list(&folder).await? {
+        for (name, meta) in self.held_lists(id).await? {
             let Some((generation, epoch)) = maker_of_held(&name) else { continue };
             let own = (generation, epoch) == (id.generation, id.epoch);
             if own || !id.includes(generation, epoch) {
@@ -324,11 +343,11 @@ impl Committer<'_> {
     /// came to nothing. What later generations make is left alone: this commit may be that of a
     /// master that was taken for dead.
     async fn clean_up(&self, id: &CommitId) -> Result<()> {
-        let mut names = self.staged_before(id, (Generation(id.generation.0 + 1), 0)).await?;
-        let held = self.place.list(&join(&self.place.path, &self.held_folder(id))?).await?;
-        names.extend(held.into_keys().filter(|name| {
+        self.delete(self.staged_before(id, (Generation(id.generation.0 + 1), 0)).await?).await?;
+        let mut names: Vec<_> = self.held_lists(id).await?.into_keys().collect();
+        names.retain(|name| {
             maker_of_held(name).is_none_or(|(generation, _)| generation <= id.generation)
-        }));
+        });
         self.delete(names).await
     }
 

@@ -10,7 +10,7 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 
-use super::commit_log::CommitLog;
+use super::commit_log::{CommitLog, Since};
 use super::packs::Numbers;
 use super::partition::unescape;
 use super::pattern::Pattern;
@@ -124,7 +124,7 @@ impl Place {
             |file: &ObjectMeta| Numbers::of_name(self.relative(&file.location)).is_some();
         if self.pattern.is_none() && all.iter().any(is_commit) {
             let all = self.by_name(all);
-            if let Some(gone) = log.read_on(self, all.keys()).await? {
+            if let Some(gone) = log.read_on(self, all.keys(), Since::LastOverwrite).await? {
                 return Ok(Err(gone));
             }
             return Ok(commit_files(log, &all));
