@@ -6,10 +6,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use memchr::memchr;
 use object_store::ObjectMeta;
 use object_store::path::Path;
-use serde_json::{Value, json};
 
 use super::commit_log::CommitLog;
 use super::options::Options;
@@ -75,16 +75,40 @@ enum Seen {
     Gone,
 }
 
+/// A log in a checkpoint: path, identity, byte, lines, rank, and the bytes and hash of its tail.
+type Saved = (String, String, u64, u64, i64, Option<(usize, u64)>);
+
 impl Log {
-    fn to_json(&self) -> Value {
-        json!([self.path, self.position.print()])
+    fn at(path: String, position: Position) -> Self {
+        Self { path, position, is_being_cut: false, version: None, rotated: None }
     }
 
-    fn of_json(value: &Value) -> Option<(String, Self)> {
-        let position = Position::parse(value.get(1)?.as_str()?).ok()?;
-        let identity = position.log.as_ref()?.identity.clone();
-        let path = value.get(0)?.as_str()?.to_owned();
-        Some((identity, Self { path, position, is_being_cut: false, version: None, rotated: None }))
+    /// Writes down how far logs are read, in some 25 bytes each.
+    fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Self)>) -> String {
+        let saved = logs.map(|(identity, Self { path, position, .. })| {
+            let tail = position.log.as_ref().and_then(|log| log.tail).map(|it| (it.bytes, it.hash));
+            (path, identity, position.byte, position.lines, position.rank, tail)
+        });
+        let text =
+            serde_json::to_vec(&saved.collect::<Vec<_>>()).expect("texts and numbers are JSON");
+        BASE64_STANDARD.encode(zstd::bulk::compress(&text, 1).expect("any bytes can be compressed"))
+    }
+
+    /// Reads that back, or the list of paths and positions that versions before wrote.
+    fn restore(text: &str) -> Option<Vec<Self>> {
+        if let Ok(logs) = serde_json::from_str::<Vec<(String, String)>>(text) {
+            return logs
+                .into_iter()
+                .map(|(path, position)| Some(Self::at(path, Position::parse(&position).ok()?)))
+                .collect();
+        }
+        let text = zstd::decode_all(BASE64_STANDARD.decode(text).ok()?.as_slice()).ok()?;
+        let log = |(path, identity, byte, lines, rank, tail): Saved| {
+            let log =
+                Some(LogId { identity, tail: tail.map(|(bytes, hash)| Tail { bytes, hash }) });
+            Self::at(path, Position { byte, lines, log, rank, ..Position::default() })
+        };
+        Some(serde_json::from_slice::<Vec<Saved>>(&text).ok()?.into_iter().map(log).collect())
     }
 }
 
@@ -108,10 +132,10 @@ impl LogWatch {
             if position.is_empty() {
                 continue;
             }
-            let known = serde_json::from_str::<Vec<Value>>(&position).ok();
-            let known = known.and_then(|known| known.iter().map(Log::of_json).collect());
-            let known: Vec<_> = known.ok_or_else(|| wrong_share(&position))?;
-            logs.extend(known);
+            let known = Log::restore(&position).ok_or_else(|| wrong_share(&position))?.into_iter();
+            logs.extend(
+                known.filter_map(|log| Some((log.position.log.as_ref()?.identity.clone(), log))),
+            );
         }
         let state = Mutex::new(State { logs, ..State::default() });
         Ok(Self { place, pace, options, shares, state })
@@ -161,7 +185,7 @@ impl LogWatch {
         let path = file.location.to_string();
         if !matches!(seen, Seen::Lines) {
             if known.is_some() && !matches!(seen, Seen::Gone) {
-                let log = Log { path, position, is_being_cut: false, version, rotated: None };
+                let log = Log { version, ..Log::at(path, position) };
                 self.lock().logs.insert(identity, log);
             }
             return Ok(None);
@@ -174,7 +198,7 @@ impl LogWatch {
     /// Looks whether a file is still what was read of it, and whether a line has come.
     async fn look_into(&self, file: &ObjectMeta, position: &Position) -> Result<Seen> {
         let tail = position.log.as_ref().and_then(|log| log.tail);
-        let tail_bytes = tail.map_or(0, Tail::bytes);
+        let tail_bytes = tail.map_or(0, |tail| tail.bytes as u64);
         let end = file.size.min(position.byte + LOOK_BYTES);
         let range = position.byte.saturating_sub(tail_bytes)..end;
         if range.is_empty() {
@@ -245,9 +269,12 @@ impl LogWatch {
     /// Returns what was appended to the files that are not where they were, and forgets those that
     /// are gone.
     async fn appended_elsewhere(&self, seen: &BTreeSet<String>) -> Result<Vec<Split>> {
-        let logs = self.lock().logs.clone();
+        let unseen = |(identity, log): (&String, &Log)| {
+            (!seen.contains(identity)).then(|| (identity.clone(), log.clone()))
+        };
+        let logs: Vec<_> = self.lock().logs.iter().filter_map(unseen).collect();
         let mut found = Vec::new();
-        for (identity, log) in logs.into_iter().filter(|(identity, _)| !seen.contains(identity)) {
+        for (identity, log) in logs {
             let path = Path::from(log.path.as_str());
             if let Some(file) = self.place.find(&path, &identity).await? {
                 let appended = self.appended(file.clone()).await?;
@@ -286,13 +313,7 @@ impl Watch for LogWatch {
             let Ok(position) = Position::parse(&split.position) else { continue };
             let Some(log) = &position.log else { continue };
             let identity = log.identity.clone();
-            let log = Log {
-                path: split.id.clone(),
-                position,
-                is_being_cut: true,
-                version: None,
-                rotated: None,
-            };
+            let log = Log { is_being_cut: true, ..Log::at(split.id.clone(), position) };
             state.logs.insert(identity, log);
         }
     }
@@ -315,8 +336,7 @@ impl Watch for LogWatch {
         let split = |share: &Share| {
             let is_its = |identity: &str| share.holds(hash_bytes(identity.as_bytes()));
             let logs = state.logs.iter().filter(|(identity, _)| is_its(identity));
-            let logs: Vec<_> = logs.map(|(_, log)| log.to_json()).collect();
-            share.split(Value::from(logs).to_string())
+            share.split(Log::save(logs))
         };
         self.shares.iter().map(split).collect()
     }

@@ -11,8 +11,8 @@ const BYTES_MAX: usize = 64;
 /// The last bytes that were read of a file, by which it is known again when it has grown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Tail {
-    bytes: usize,
-    hash: u64,
+    pub(super) bytes: usize,
+    pub(super) hash: u64,
 }
 
 impl Tail {
@@ -24,11 +24,6 @@ impl Tail {
         let mut bytes: Vec<u8> = bytes.take(BYTES_MAX).copied().collect();
         bytes.reverse();
         Self { bytes: bytes.len(), hash: hash_bytes(&bytes) }
-    }
-
-    /// Returns how many bytes it takes to know it again.
-    pub(super) fn bytes(self) -> u64 {
-        self.bytes as u64
     }
 
     /// Tells whether a text begins with these bytes.
