@@ -272,11 +272,9 @@ impl Attempt {
         }
         // First the reporter, which counts tasks that have finished as having passed it.
         let _ = self.news.send(News::Trigger(trigger));
-        for (task, commands) in &self.commands {
-            if self.graph.stage(task.stage).source.is_some() {
-                // A task that has finished needs no barrier.
-                let _ = commands.send(TaskCommand::Checkpoint(trigger.epoch));
-            }
+        for commands in self.commands.values() {
+            // A task that has finished needs no barrier.
+            let _ = commands.send(TaskCommand::Checkpoint(trigger.epoch));
         }
     }
 

@@ -3,6 +3,8 @@
 use arrow::array::{BooleanArray, Int8Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 
+use super::AT_ONCE;
+use super::join::backlog::Backlog;
 use super::join::cursor::Cursor;
 use super::join::horizon::Expiry;
 use super::join::kept::{Arrived, Kept, KeptRows};
@@ -17,6 +19,11 @@ use crate::state::pages::Pages;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
+
+/// Rows are joined in one go until they have so many candidates. The rest of their batch is put off.
+const CANDIDATES_AT_ONCE: usize = 1 << 20;
+/// What may be put off; beyond it, barriers wait.
+const BACKLOG_BYTES_MAX: usize = 64 << 20;
 
 /// Joins each row with those of the other side that are there, and emits what changes.
 ///
@@ -36,6 +43,11 @@ pub(super) struct ChangelogJoin {
     has_ended: [bool; 2],
     key_groups: u16,
     probing: Option<Probing>,
+    backlog: Backlog,
+    /// Whether the input is ending, so that nothing may be put off.
+    is_ending: bool,
+    /// The latest processing time.
+    now: TimestampMs,
     expiry: Option<Expiry>,
 }
 
@@ -48,7 +60,6 @@ struct Probing {
     /// How many partners each row has found, where that counts.
     found: Vec<u32>,
     cursor: Cursor,
-    now: TimestampMs,
 }
 
 impl ChangelogJoin {
@@ -84,12 +95,79 @@ impl ChangelogJoin {
             has_ended: [false; 2],
             key_groups: context.key_group_count,
             probing: None,
+            backlog: Backlog::default(),
+            is_ending: false,
+            now: 0,
         })
+    }
+
+    /// Takes the oldest rows of the backlog, with their side and the hashes of their keys.
+    fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
+        let Some((side, mut batch)) = self.backlog.0.pop_front() else { return Ok(None) };
+        let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
+        let (other, mut candidates) = (&mut self.sides[1 - side], 0);
+        other.prepare(hashes.len());
+        let last = hashes.iter().position(|hash| {
+            other.find(*hash, |_| candidates += 1);
+            candidates >= CANDIDATES_AT_ONCE
+        });
+        if let Some(rows) = last.map(|last| last + 1).filter(|rows| *rows < hashes.len()) {
+            self.backlog.0.push_front((side, batch.slice(rows, hashes.len() - rows)));
+            batch = batch.slice(0, rows);
+            hashes.truncate(rows);
+        }
+        Ok(Some((side, batch, hashes)))
+    }
+
+    /// Begins to join these. What is taken back comes out first, so that whoever goes by a key sees the new row last.
+    fn begin(&mut self, out: &mut Output) -> Result<()> {
+        let Some((side, batch, hashes)) = self.next_rows()? else { return Ok(()) };
+        let (arrived, alone) = self.admit(side, batch, hashes)?;
+        let arrived = self.sides[side].count(arrived, self.now)?;
+        if let Some(alone) = &alone {
+            out.push(only(alone, -1)?)?;
+        }
+        let partners = &self.sides[side].partners;
+        let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
+        self.emit_alone(side, &arrived, -1, had_partner, out)?;
+        let rows = arrived.rows.num_rows();
+        let found = vec![0; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
+        self.probing = Some(Probing { side, arrived, alone, found, cursor: Cursor::default() });
+        Ok(())
+    }
+
+    /// Emits what comes of about a batch of candidates, or keeps the rows where there are no more.
+    fn probe(&mut self, mut probing: Probing, out: &mut Output) -> Result<()> {
+        let (side, hashes) = (probing.side, &probing.arrived.hashes);
+        let find = |row: usize, pairs: &mut Pairs| {
+            self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, stored));
+        };
+        if let Some(mut pairs) = probing.cursor.next(hashes.len(), find) {
+            self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
+            self.probing = Some(probing);
+            return Ok(());
+        }
+        let Probing { arrived, alone, found, .. } = probing;
+        self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
+        if let Some(alone) = &alone {
+            out.push(only(alone, 1)?)?;
+        }
+        self.keep(side, arrived, &found)
+    }
+
+    /// Tells whether all rows of a side are joined.
+    fn is_over(&self, side: usize) -> bool {
+        self.has_ended[side] && self.backlog.of_side(side).next().is_none()
     }
 
     /// Divides a batch into rows that may have partners and those that a null keeps from it, as they
     /// come out.
-    fn admit(&mut self, side: usize, batch: Batch) -> Result<(Arrived, Option<Batch>)> {
+    fn admit(
+        &mut self,
+        side: usize,
+        batch: Batch,
+        hashes: Vec<u64>,
+    ) -> Result<(Arrived, Option<Batch>)> {
         let mut alone = None;
         let mut batch = match &mut self.expiry {
             Some(expiry) => expiry.admit(side, batch)?,
@@ -108,7 +186,11 @@ impl ChangelogJoin {
         if weights.is_some() && !self.sides[side].retracts() {
             return Err(Error::Internal("ChangelogJoin is told of insertions only".to_owned()));
         }
-        let hashes = hash_keys(&rows, &self.keys[side])?;
+        let hashes = if rows.num_rows() == hashes.len() {
+            hashes
+        } else {
+            hash_keys(&rows, &self.keys[side])?
+        };
         let weights = weights.map(|weights| weights.values().to_vec());
         Ok((Arrived { rows, hashes, weights, ids: Vec::new() }, alone))
     }
@@ -200,15 +282,9 @@ impl ChangelogJoin {
     }
 
     /// Keeps rows that may find partners yet, or be taken back.
-    fn keep(
-        &mut self,
-        side: usize,
-        arrived: Arrived,
-        found: &[u32],
-        now: TimestampMs,
-    ) -> Result<()> {
+    fn keep(&mut self, side: usize, arrived: Arrived, found: &[u32]) -> Result<()> {
         let retracts = self.sides[side].retracts();
-        if !retracts && self.has_ended[1 - side] {
+        if !retracts && self.is_over(1 - side) {
             return Ok(());
         }
         // One partner that stays is enough.
@@ -216,20 +292,26 @@ impl ChangelogJoin {
             && !retracts
             && !self.sides[1 - side].retracts();
         if !is_settled || found.iter().all(|found| *found == 0) {
-            return self.sides[side].keep(&arrived, found, now);
+            return self.sides[side].keep(&arrived, found, self.now);
         }
         let rest = (0..found.len() as u32).filter(|row| found[*row as usize] == 0);
         let rest = rest.collect::<Vec<_>>();
-        self.sides[side].keep(&arrived.take(&rest)?, &vec![0; rest.len()], now)
+        self.sides[side].keep(&arrived.take(&rest)?, &vec![0; rest.len()], self.now)
     }
 
-    /// Returns the rows of both sides, with what their state goes by.
-    fn kept(&mut self) -> impl Iterator<Item = (&mut Kept, Side<'_>)> {
-        let sides = [0, 1].map(|number| {
+    /// Visits the rows of both sides, with what their state goes by.
+    fn each_side(
+        &mut self,
+        mut visit: impl FnMut(&mut Kept, &mut Backlog, Side<'_>) -> Result<()>,
+    ) -> Result<()> {
+        self.sides.iter_mut().enumerate().try_for_each(|(number, kept)| {
             let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
-            Side { number, schema, keys, key_groups: self.key_groups }
-        });
-        self.sides.iter_mut().zip(sides)
+            visit(
+                kept,
+                &mut self.backlog,
+                Side { number, schema, keys, key_groups: self.key_groups },
+            )
+        })
     }
 }
 
@@ -308,7 +390,6 @@ impl Operator for ChangelogJoin {
         true
     }
 
-    /// What is taken back comes out first, so that whoever goes by a key sees the new row last.
     fn process(
         &mut self,
         port: usize,
@@ -316,50 +397,48 @@ impl Operator for ChangelogJoin {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let (arrived, alone) = self.admit(port, batch)?;
-        let arrived = self.sides[port].count(arrived, now)?;
-        if let Some(alone) = &alone {
-            out.push(only(alone, -1)?)?;
+        self.now = now;
+        self.backlog.0.push_back((port, batch));
+        if self.backlog.0.len() == 1 {
+            self.begin(out)?;
         }
-        let partners = &self.sides[port].partners;
-        let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
-        self.emit_alone(port, &arrived, -1, had_partner, out)?;
-        let rows = arrived.rows.num_rows();
-        self.sides[1 - port].prepare(rows);
-        let found = vec![0; if self.shape.roles[port].is_tracked() { rows } else { 0 }];
-        self.probing =
-            Some(Probing { side: port, arrived, alone, found, cursor: Cursor::default(), now });
         self.resume(out)
     }
 
     /// A row may meet one of any age.
-    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
-        self.expiry.iter_mut().try_for_each(|it| it.advance(watermark, &mut self.sides))?;
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        if let Some(expiry) = self.expiry.as_mut().filter(|_| self.backlog.0.is_empty()) {
+            expiry.advance(watermark, &mut self.sides)?;
+        }
+        self.is_ending |= watermark == Watermark::MAX;
+        self.resume(out)?;
         Ok(if watermark == Watermark::MAX { watermark } else { Watermark::MIN })
     }
 
-    fn processing_time(
-        &mut self,
-        now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
+    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
         for side in &mut self.sides {
             if side.next_sweep().is_some_and(|sweep| sweep <= now) {
                 side.sweep(now);
             }
         }
-        Ok(None)
+        self.now = now;
+        self.begin(out)?;
+        self.resume(out).map(|()| None)
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {
-        self.sides.iter().filter_map(Kept::next_sweep).min()
+        self.sides
+            .iter()
+            .filter_map(Kept::next_sweep)
+            .chain(self.backlog.0.front().map(|_| AT_ONCE))
+            .min()
     }
 
     fn end(&mut self, port: usize, _out: &mut Output) -> Result<()> {
         self.has_ended[port] = true;
-        for (side, kept) in self.sides.iter_mut().enumerate() {
-            if self.has_ended[1 - side] {
-                kept.forget_appended();
+        for side in 0..2 {
+            if self.is_over(1 - side) {
+                self.sides[side].forget_appended();
             }
         }
         Ok(())
@@ -370,23 +449,18 @@ impl Operator for ChangelogJoin {
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
-        let Some(mut probing) = self.probing.take() else { return Ok(()) };
-        let (side, hashes) = (probing.side, &probing.arrived.hashes);
-        let find = |row: usize, pairs: &mut Pairs| {
-            self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, stored));
-        };
-        if let Some(mut pairs) = probing.cursor.next(hashes.len(), find) {
-            self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
+        if let Some(probing) = self.probing.take() {
+            self.probe(probing, out)?;
+        }
+        if self.probing.is_none()
+            && (self.is_ending || self.backlog.memory_bytes() > BACKLOG_BYTES_MAX)
+        {
+            self.begin(out)?;
+        }
+        if self.probing.is_some() {
             out.pause();
-            self.probing = Some(probing);
-            return Ok(());
         }
-        let Probing { arrived, alone, found, now, .. } = probing;
-        self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
-        if let Some(alone) = &alone {
-            out.push(only(alone, 1)?)?;
-        }
-        self.keep(side, arrived, &found, now)
+        Ok(())
     }
 
     fn is_satisfied(&self) -> bool {
@@ -396,16 +470,22 @@ impl Operator for ChangelogJoin {
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         self.expiry.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
         let write = if self.has_ended == [true; 2] { Kept::write_nothing } else { Kept::write };
-        self.kept().try_for_each(|(kept, side)| write(kept, side, writer))
+        self.each_side(|kept, backlog, side| {
+            backlog.write(side, writer)?;
+            write(kept, side, writer)
+        })
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.expiry.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
-        self.kept().try_for_each(|(kept, side)| kept.read(side, state))
+        self.each_side(|kept, backlog, side| {
+            backlog.read(side, state)?;
+            kept.read(side, state)
+        })
     }
 
     fn memory_bytes(&self) -> usize {
-        self.sides.iter().map(Kept::memory_bytes).sum()
+        self.sides.iter().map(Kept::memory_bytes).sum::<usize>() + self.backlog.memory_bytes()
     }
 
     fn counts(&self) -> Counts {

@@ -55,6 +55,10 @@ pub use build::build;
 pub use split::split_window_aggregates;
 pub(crate) use window::milliseconds;
 
+/// The [timer](Operator::next_timer) of an operator that has put work off. Until that is done it gets further rows only
+/// where a barrier is behind them.
+pub const AT_ONCE: TimestampMs = TimestampMs::MIN;
+
 /// Something that is done to a stream of batches.
 ///
 /// The trait has no defaulted methods on purpose: an operator that forgets its state must not

@@ -202,9 +202,7 @@ impl Operator for RunningAggregate {
         let Some(buffer) = &mut self.buffer else { return Ok(watermark) };
         let passed = if self.is_over { watermark.0 } else { watermark.0.saturating_sub(1) };
         buffer.lateness.passed.advance(passed);
-        while let Some(rows) = self.buffer.as_mut().map_or(Ok(None), TimeBuffer::next_due)? {
-            self.emit(&rows, out)?;
-        }
+        self.resume(out)?;
         Ok(Watermark(passed))
     }
 
@@ -235,8 +233,12 @@ impl Operator for RunningAggregate {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let Some(rows) = self.buffer.as_mut().map_or(Ok(None), TimeBuffer::next_due)? else {
+            return Ok(());
+        };
+        out.pause();
+        self.emit(&rows, out)
     }
 
     fn is_satisfied(&self) -> bool {

@@ -2,7 +2,7 @@
 
 mod held_rows;
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::interleave_record_batch;
@@ -17,6 +17,7 @@ use crate::graph::{OperatorNode, SessionAssignSpec};
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
 use crate::state::pages::Pages;
+use crate::state::timers::Timers;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -40,7 +41,9 @@ pub(super) struct SessionAssign {
     sessions: Pages<Session>,
     free: Vec<u32>,
     /// When to look at sessions, each of which is there once: it may have become longer by then.
-    due: BTreeMap<TimestampMs, Vec<u32>>,
+    due: Timers,
+    /// Sessions that are being emitted, each with its next row.
+    closed: VecDeque<(Span, RowPlace)>,
     rows: HeldRows,
     passed: Passed,
     late_rows: u64,
@@ -82,7 +85,8 @@ impl SessionAssign {
             first: Pages::default(),
             sessions: Pages::default(),
             free: Vec::new(),
-            due: BTreeMap::new(),
+            due: Timers::default(),
+            closed: VecDeque::new(),
             rows: HeldRows::new(input.clone(), spec.keys.clone()),
             passed: Passed::new(context),
             late_rows: 0,
@@ -169,7 +173,7 @@ impl SessionAssign {
             self.sessions[number as usize] = session;
         }
         self.first[group as usize] = number;
-        self.due.entry(window.end).or_default().push(number);
+        self.due.set(window.end, number);
     }
 
     /// Takes the session between two others out of a key's.
@@ -187,38 +191,29 @@ impl SessionAssign {
         }
     }
 
-    /// Takes out the sessions that are over; returns their windows and first rows.
-    fn take_over(&mut self, passed: TimestampMs) -> Vec<(Span, RowPlace)> {
-        let mut over = Vec::new();
-        while let Some(due) = self.due.first_entry().filter(|due| *due.key() <= passed) {
-            for number in due.remove() {
-                let session = self.sessions[number as usize];
-                if !session.is_gone && session.window.end > passed {
-                    self.due.entry(session.window.end).or_default().push(number);
-                    continue;
-                }
-                self.free.push(number);
-                if session.is_gone {
-                    continue;
-                }
-                over.push((session.window, session.rows.0));
-                let (mut before, mut at) = (NONE, self.first[session.group as usize]);
-                while at != number {
-                    (before, at) = (at, self.sessions[at as usize].next);
-                }
-                self.unlink(session.group, before, session.next);
-                self.free_group(session.group);
+    /// Closes the sessions that are over.
+    fn close(&mut self, passed: TimestampMs) {
+        for number in self.due.take_due(passed) {
+            let session = self.sessions[number as usize];
+            if !session.is_gone && session.window.end > passed {
+                self.due.set(session.window.end, number);
+                continue;
             }
+            self.free.push(number);
+            if session.is_gone {
+                continue;
+            }
+            self.closed.push_back((session.window, session.rows.0));
+            let (mut before, mut at) = (NONE, self.first[session.group as usize]);
+            while at != number {
+                (before, at) = (at, self.sessions[at as usize].next);
+            }
+            self.unlink(session.group, before, session.next);
+            self.free_group(session.group);
         }
-        over
     }
 
-    fn emit(
-        &mut self,
-        places: &mut Vec<RowPlace>,
-        windows: &mut Vec<Span>,
-        out: &mut Output,
-    ) -> Result<()> {
+    fn emit(&mut self, places: &[RowPlace], windows: &[Span], out: &mut Output) -> Result<()> {
         let (batches, places_in) = self.rows.pick(places);
         let rows = interleave_record_batch(&batches, &places_in)
             .map_err(|error| Error::compute("gather the rows of sessions", error))?;
@@ -227,8 +222,6 @@ impl SessionAssign {
         let rows = RecordBatch::try_new(self.output.clone(), columns)
             .map_err(|error| Error::compute("append the sessions of rows", error))?;
         self.rows.release(places);
-        places.clear();
-        windows.clear();
         out.push(Batch::insert(rows))
     }
 }
@@ -254,21 +247,8 @@ impl Operator for SessionAssign {
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         self.passed.advance(watermark.0);
-        let (mut places, mut windows) = (Vec::new(), Vec::new());
-        for (window, first) in self.take_over(self.passed.for_all()) {
-            let mut next = Some(first);
-            while let Some(place) = next {
-                next = self.rows.next(place);
-                places.push(place);
-                windows.push(window);
-                if places.len() == TARGET_BATCH_ROWS {
-                    self.emit(&mut places, &mut windows, out)?;
-                }
-            }
-        }
-        if !places.is_empty() {
-            self.emit(&mut places, &mut windows, out)?;
-        }
+        self.close(self.passed.for_all());
+        self.resume(out)?;
         // The time of a session's rows to come is the millisecond before its end, at the earliest now.
         Ok(if watermark == Watermark::MAX {
             watermark
@@ -297,8 +277,22 @@ impl Operator for SessionAssign {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let (mut places, mut windows) = (Vec::new(), Vec::new());
+        while places.len() < TARGET_BATCH_ROWS
+            && let Some((window, place)) = self.closed.front_mut()
+        {
+            places.push(*place);
+            windows.push(*window);
+            match self.rows.next(*place) {
+                Some(next) => *place = next,
+                None => drop(self.closed.pop_front()),
+            }
+        }
+        if !self.closed.is_empty() {
+            out.pause();
+        }
+        if places.is_empty() { Ok(()) } else { self.emit(&places, &windows, out) }
     }
 
     fn is_satisfied(&self) -> bool {
@@ -322,7 +316,7 @@ impl Operator for SessionAssign {
         self.table.memory_bytes()
             + self.first.memory_bytes()
             + self.sessions.memory_bytes()
-            + self.due.values().map(Vec::capacity).sum::<usize>() * size_of::<u32>()
+            + self.due.memory_bytes()
             + self.rows.memory_bytes()
     }
 

@@ -17,6 +17,7 @@ pub(crate) mod pages;
 pub(crate) mod parted_table;
 pub(crate) mod ranked;
 pub(crate) mod slots;
+pub(crate) mod timers;
 pub(crate) mod ttl;
 
 use std::collections::BTreeMap;
@@ -114,6 +115,17 @@ impl StateWriter {
     /// `Memory` where it is over the budget.
     pub fn list(&mut self, name: &str, version: u16, rows: RecordBatch) -> Result<()> {
         self.push(name, version, StateKind::Full, rows, None)
+    }
+
+    /// Adds rows of this snapshot alone, each with its key group.
+    pub(crate) fn keyed(
+        &mut self,
+        name: &str,
+        version: u16,
+        rows: RecordBatch,
+        key_groups: Vec<u16>,
+    ) -> Result<()> {
+        self.rows(name, version, rows, Some(key_groups), None)
     }
 
     /// Voids rows of earlier deltas.

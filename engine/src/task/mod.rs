@@ -136,7 +136,7 @@ impl Default for TaskSplits {
 /// What a task is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TaskCommand {
-    /// To a source: send this barrier. Epochs rise.
+    /// To a source: send this barrier; to others: it is on its way. Epochs rise.
     Checkpoint(Epoch),
     /// To a source: end where it is, as if there were no more rows.
     End,

@@ -17,6 +17,7 @@ use super::{Activity, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
 use crate::hash::key_groups_of;
 use crate::memory::{Holding, MemoryBudget};
+use crate::operator::AT_ONCE;
 use crate::operator::OperatorContext;
 use crate::state::TaskSnapshot;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
@@ -120,6 +121,8 @@ struct Running {
     last_rows_at: Instant,
     watermark: Watermark,
     last_epoch: Epoch,
+    /// The last barrier of which it was said that sources send it.
+    announced: Epoch,
     held: Vec<Holding>,
     /// What rows took that have come since the last look at memory.
     unaccounted_bytes: usize,
@@ -156,6 +159,7 @@ impl Running {
             dirty_since: None,
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
+            announced: Epoch::default(),
             held: Vec::new(),
             unaccounted_bytes: 0,
             events: 0,
@@ -192,7 +196,9 @@ impl Running {
 
     /// Returns what has already happened.
     async fn poll_once(&mut self, orders: &mut Orders) -> Result<Option<Happening>> {
-        if self.next_deadline().is_some_and(|deadline| deadline <= self.clock.instant()) {
+        let is_due = self.next_deadline().is_some_and(|deadline| deadline <= self.clock.instant());
+        let overtakes = self.expects_barrier(orders) && self.chain.next_timer() == Some(AT_ONCE);
+        if is_due && !overtakes {
             return Ok(Some(Happening::Tick));
         }
         let ports = self.chain.accepted_ports();
@@ -202,8 +208,18 @@ impl Running {
                 Ok(Some(Happening::Order(order)))
             }
             happening = self.inlet.next(ports, &self.metrics.inlet) => happening.map(Some),
-            () = std::future::ready(()) => Ok(None),
+            () = std::future::ready(()) => Ok(is_due.then_some(Happening::Tick)),
         }
+    }
+
+    /// Tells whether a barrier is on its way through the inputs.
+    fn expects_barrier(&mut self, orders: &mut Orders) -> bool {
+        while !self.inlet.is_source()
+            && let Ok(Order::Barrier(epoch)) = orders.try_recv()
+        {
+            self.announced = epoch;
+        }
+        self.announced > self.last_epoch
     }
 
     fn now(&self) -> Now {
@@ -216,7 +232,7 @@ impl Running {
             busy.min(self.last_rows_at + self.buffer_timeout)
         });
         let send = self.outlet.waiting_since().map(|since| since + self.buffer_timeout);
-        let timer = self.chain.next_timer().map(|time| self.clock.instant_at(time));
+        let timer = self.chain.next_timer().map(|time| self.clock.instant_at(time.max(0)));
         [timer, flush, send].into_iter().flatten().min()
     }
 

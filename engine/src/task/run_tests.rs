@@ -9,11 +9,14 @@ use datafusion::physical_expr::expressions::{BinaryExpr, col, lit};
 
 use super::*;
 use crate::connector::{ConnectorContext, Split, SplitState};
+use crate::graph::ChangelogJoinSpec;
 use crate::graph::{
     ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning,
     SourceSpec, Stage, WatermarkSpec,
 };
+use crate::operator::testing;
 use crate::storage::Storage;
+use crate::task::InputChannel;
 use crate::task::{Message, OutputChannels, Receiver, TaskId, TaskSplits, channel};
 use crate::time::{Clock, SimulatedClock};
 use crate::{Attempt, Generation, JobId, OperatorId, StageId};
@@ -221,4 +224,43 @@ async fn many_batches_are_off_the_books_once_they_are_sent() {
     running.account().expect("it fits");
     assert!(receiver.queued_bytes() >= 8192 * 8);
     assert_eq!(memory.held_bytes(), 0);
+}
+
+#[tokio::test]
+async fn a_barrier_overtakes_rows_that_a_join_has_put_off() {
+    let keys = testing::schema("k:int");
+    let spec = OperatorSpec::ChangelogJoin(ChangelogJoinSpec {
+        join_type: datafusion::common::JoinType::Inner,
+        on: vec![(0, 0)],
+        equal_nulls: false,
+        filter: None,
+        inputs: [ChangelogMode::AppendOnly; 2],
+        ttl: [None; 2],
+        horizon: None,
+    });
+    let (mut graph, output) = (graph(), testing::schema("l:int r:int"));
+    graph.edges[0].schema = Arc::clone(&output);
+    graph.stages[0].source = None;
+    graph.stages[0].chain =
+        vec![OperatorNode { id: OperatorId(2), spec, inputs: vec![keys.clone(); 2], output }];
+    let split = SplitState::unread(Split { id: String::new(), position: String::new() });
+    let (mut task, mut output, commands) = task(graph, split, &Arc::new(SimulatedClock::new(0)), 1);
+    let mut senders = Vec::new();
+    for (port, rows) in [1024, 2100].into_iter().enumerate() {
+        let (mut sender, receiver) = channel(1 << 20);
+        sender.send(Message::Data(testing::batch(&keys, &"+ 1\n".repeat(rows)))).await.unwrap();
+        sender.send(Message::Barrier(Epoch(1))).await.unwrap();
+        task.inputs.push(InputChannel { port, receiver });
+        senders.push(sender);
+    }
+    commands.send(TaskCommand::Checkpoint(Epoch(1))).unwrap();
+    tokio::spawn(run(task, mpsc::unbounded_channel().0));
+    let (mut rows, mut before_barrier) = (0, None);
+    while rows < 1024 * 2096 {
+        match output.recv().await.unwrap() {
+            Message::Data(batch) => rows += batch.num_rows(),
+            _ => before_barrier = Some(rows),
+        }
+    }
+    assert_eq!(before_barrier, Some(1024 * 1024));
 }

@@ -406,3 +406,40 @@ fn rows_go_with_the_watermark_and_one_that_would_miss_them_is_late() {
     test.expect("+ 1 17 1 16");
     assert_eq!(test.operator().counts().late_rows, 1);
 }
+
+/// Adds up the weights of what has come out.
+fn standing(test: &mut Harness) -> i64 {
+    let weight = |batch: &Batch| {
+        batch
+            .weights()
+            .map_or(batch.num_rows() as i64, |it| it.values().iter().map(|it| i64::from(*it)).sum())
+    };
+    test.batches().iter().map(weight).sum()
+}
+
+#[test]
+fn rows_that_are_put_off_are_joined_once_after_a_restore() {
+    let lines = |sign: char, count: usize| {
+        (0..count).map(|n| format!("{sign} {} {n}", n % 8)).collect::<Vec<_>>().join("\n")
+    };
+    for (changes, taken_back) in [(APPEND, 0), (RETRACT, 100)] {
+        let mut test = small(JoinType::Left, [changes, APPEND]);
+        test.rows_at(1, &lines('+', 8 * 1024));
+        test.rows_at(0, &lines('+', 1200));
+        test.rows_at(0, &lines('-', taken_back));
+        test.end(0);
+        let state = test.snapshot();
+        assert_eq!(standing(&mut test), 1024 * 1024);
+        let restored = (0..3).map(|subtask| {
+            let mut test = test.restored(&state, subtask, 3);
+            test.time(1);
+            test.end(0);
+            test.end(1);
+            standing(&mut test)
+        });
+        let rest = (176 - taken_back as i64) * 1024;
+        assert_eq!(restored.sum::<i64>(), rest);
+        test.end(1);
+        assert_eq!(standing(&mut test), rest);
+    }
+}

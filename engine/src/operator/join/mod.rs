@@ -6,6 +6,7 @@
 //! Rows that may be taken back are [counted](counted::CountedRows) instead.
 
 mod appended;
+pub(super) mod backlog;
 pub(super) mod counted;
 pub(super) mod cursor;
 pub(super) mod horizon;

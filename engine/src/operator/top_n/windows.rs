@@ -1,13 +1,13 @@
 //! Groups that are complete when their window is over.
 
-use std::collections::BTreeMap;
 
 use crate::graph::TopNSpec;
 use crate::operator::OperatorContext;
 use crate::operator::lateness::Lateness;
 use crate::operator::ordered_groups::OrderedGroups;
 use crate::operator::window::milliseconds;
-use crate::time::{TimestampMs, Watermark};
+use crate::state::timers::Timers;
+use crate::time::Watermark;
 use crate::{Error, Result};
 
 /// The groups of open windows.
@@ -15,7 +15,7 @@ pub(super) struct Windows {
     /// The place among the keys of a time of the window, and how long after it that is over.
     key: usize,
     over_after_ms: i64,
-    open: BTreeMap<TimestampMs, Vec<u32>>,
+    open: Timers,
     pub(super) lateness: Lateness,
 }
 
@@ -28,7 +28,7 @@ impl Windows {
         Ok(Some(Self {
             key,
             over_after_ms,
-            open: BTreeMap::new(),
+            open: Timers::default(),
             lateness: Lateness::new(&spec.keys, time, context),
         }))
     }
@@ -41,10 +41,9 @@ impl Windows {
         to: Watermark,
     ) -> Result<Vec<u32>> {
         for (id, time) in new.iter().zip(milliseconds(&groups.keys(new)?[self.key])?.values()) {
-            self.open.entry(*time).or_default().push(*id);
+            self.open.set(*time, *id);
         }
         self.lateness.passed.advance(to.0.saturating_sub(self.over_after_ms));
-        let over = self.open.extract_if(..=self.lateness.passed.for_all(), |_, _| true);
-        Ok(over.flat_map(|(_, ids)| ids).collect())
+        Ok(self.open.take_due(self.lateness.passed.for_all()))
     }
 }

@@ -1,0 +1,71 @@
+//! Rows that have come and are not joined yet.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use arrow::array::{AsArray, Int8Array};
+use arrow::datatypes::Int8Type;
+
+use super::kept_state::Side;
+use super::keys::hash_keys;
+use crate::batch::{Batch, record_batch};
+use crate::hash::key_group;
+use crate::state::{StateReader, StateWriter, with_column};
+use crate::{Error, Result};
+
+const NAMES: [&str; 2] = ["left backlog", "right backlog"];
+const VERSION: u16 = 1;
+
+/// Batches with their sides, oldest first. They are state, so that a barrier need not wait for what comes of them.
+#[derive(Default)]
+pub(in crate::operator) struct Backlog(pub(in crate::operator) VecDeque<(usize, Batch)>);
+
+impl Backlog {
+    pub(in crate::operator) fn of_side(&self, side: usize) -> impl Iterator<Item = &Batch> {
+        self.0.iter().filter(move |(of, _)| *of == side).map(|(_, batch)| batch)
+    }
+
+    pub(in crate::operator) fn memory_bytes(&self) -> usize {
+        self.0.iter().map(|(_, batch)| batch.memory_bytes()).sum()
+    }
+
+    /// Writes the rows of a side. How those of both took turns makes no difference to what they come to.
+    pub(in crate::operator) fn write(
+        &self,
+        side: Side<'_>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        for batch in self.of_side(side.number) {
+            let (rows, weights) = batch.clone().into_parts();
+            let weights = weights.unwrap_or_else(|| Int8Array::from_value(1, rows.num_rows()));
+            let groups =
+                hash_keys(&rows, side.keys)?.into_iter().map(|it| key_group(it, side.key_groups));
+            writer.keyed(
+                NAMES[side.number],
+                VERSION,
+                with_column(rows, "$weight", Arc::new(weights))?,
+                groups.collect(),
+            )?;
+        }
+        Ok(())
+    }
+
+    pub(in crate::operator) fn read(&mut self, side: Side<'_>, state: &StateReader) -> Result<()> {
+        let name = NAMES[side.number];
+        let misfit = || Error::Restore {
+            what: format!("the {name} of a join"),
+            reason: "its columns differ".to_owned(),
+        };
+        for saved in state.keyed(name, VERSION)? {
+            let (weights, columns) = saved.columns().split_last().ok_or_else(misfit)?;
+            let weights = weights.as_primitive_opt::<Int8Type>().ok_or_else(misfit)?;
+            let rows = record_batch(Arc::clone(side.schema), columns.to_vec(), saved.num_rows())
+                .map_err(|_| misfit())?;
+            let retracts = weights.values().contains(&-1);
+            let batch =
+                if retracts { Batch::changes(rows, weights.clone())? } else { Batch::insert(rows) };
+            self.0.push_back((side.number, batch));
+        }
+        Ok(())
+    }
+}
