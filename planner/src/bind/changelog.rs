@@ -7,6 +7,10 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprFunctionExt, LogicalPlanBuil
 use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
+mod windows;
+
+pub(super) use self::windows::fire_once;
+
 const COPIES: &str = "copies of the row";
 const AGE: &str = "age of the change";
 
@@ -19,6 +23,16 @@ const AGE: &str = "age of the change";
 pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<LogicalPlanBuilder> {
     let mut row: Vec<Expr> = lines.schema().iter().map(Expr::from).collect();
     let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(0)]);
+    standing(lines, row, weight, functions)
+}
+
+/// Returns each row as often as the weights of its lines come to.
+fn standing(
+    lines: LogicalPlanBuilder,
+    row: Vec<Expr>,
+    weight: Expr,
+    functions: &Registry,
+) -> Result<LogicalPlanBuilder> {
     let count = functions.udaf("sum")?.call(vec![weight]).alias(COPIES);
     let copies = functions.udf("array_repeat")?.call(vec![lit(true), ident(COPIES)]);
     lines

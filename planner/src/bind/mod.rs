@@ -43,7 +43,7 @@ use crate::parse::FlinkTypePlanner;
 use crate::resolve::resolve_query;
 use crate::session::QueryContext;
 use crate::settings::Overflow;
-use crate::stream::{Watermark, plan_of};
+use crate::stream::{Results, Watermark, derive, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
 
 /// Binds a query's names: tables to scans, views to their plans, functions to functions.
@@ -51,7 +51,7 @@ use crate::types::{coarser_unit, with_declared_digits};
 /// # Errors
 /// What DataFusion or the windowing tables complain about.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    Binder::new(context).query(query)
+    changelog::fire_once(Binder::new(context).query(query)?, context.functions)
 }
 
 /// Binds a query that goes on with the cluster's logs as they grow, where it reads them.
@@ -59,7 +59,8 @@ pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<Log
 /// # Errors
 /// As [`bind_query`].
 pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    Binder { follows: true, ..Binder::new(context) }.query(query)
+    let binder = Binder { follows: true, ..Binder::new(context) };
+    changelog::fire_once(binder.query(query)?, context.functions)
 }
 
 /// Binds a view.
@@ -67,7 +68,7 @@ pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result
 /// # Errors
 /// What is wrong with it, as a [`ViewError`] since its text is elsewhere.
 pub(crate) fn bind_view(context: QueryContext<'_>, view: &ViewDefinition) -> Result<LogicalPlan> {
-    Binder::new(context).view_plan(view)
+    changelog::fire_once(Binder::new(context).view_plan(view)?, context.functions)
 }
 
 /// Binds an expression over columns as those of a table are bound.
@@ -172,8 +173,10 @@ impl<'a> Binder<'a> {
             builder = builder.project(columns)?;
         }
         let mut plan = builder.build()?;
-        // A row of any age may be changed.
-        if let (Some((time, expr)), None) = (&table.watermark, lines) {
+        // An upsert changes a row of any age, and of a changelog that ends all changes count.
+        let keeps_time = lines.is_none()
+            || !(table.has_upserts() || derive(&plan, Results::Changes)?.properties.bounded);
+        if let Some((time, expr)) = table.watermark.as_ref().filter(|_| keeps_time) {
             let expr = self.expression(expr, plan.schema())?;
             let column = plan.schema().columns().into_iter().find(|column| column.name == *time);
             let Some(column) = column else {

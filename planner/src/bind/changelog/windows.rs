@@ -1,0 +1,87 @@
+//! Windows over a changelog that has a watermark: changes come before it, or they are late.
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use rainstorm_engine::function::Registry;
+
+use super::{COPIES, standing};
+use crate::stream::{
+    TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
+};
+use crate::walk::{is_subquery, walk};
+
+const WEIGHT: &str = "weight of the change";
+
+/// Cuts the lines of such a table into windows in place of its rows, and adds them up in each: what stands when it is
+/// over comes out once. To all else the table has no watermark, and a row of any age may be changed.
+///
+/// # Errors
+/// None of its own.
+pub(in crate::bind) fn fire_once(plan: LogicalPlan, functions: &Registry) -> Result<LogicalPlan> {
+    let plan = walk(plan, &[&|plan| of_window(plan, functions)], &[])?;
+    walk(plan, &[&without_watermark], &[])
+}
+
+fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+    if let Some(table) = node_of::<WindowTable>(&plan)
+        && let Some(Expr::Column(time)) = &table.time
+        && let Some(lines) = lines(&table.input)?
+        && time_of(&lines, time)? == Some(TimeColumn::Event)
+    {
+        let lines = plan_of(WindowTable::try_new(lines, table.window, table.time.clone())?);
+        let row = plan.schema().iter().map(Expr::from).collect();
+        return standing(lines.into(), row, ident(WEIGHT), functions)?
+            .build()
+            .map(Transformed::yes);
+    }
+    Ok(Transformed::no(plan))
+}
+
+fn without_watermark(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    Ok(match node_of::<Watermark>(&plan) {
+        Some(watermark) if is_updated(&watermark.input)? => {
+            Transformed::yes(watermark.input.clone())
+        }
+        _ => Transformed::no(plan),
+    })
+}
+
+/// Returns the changes of a plan's rows with their weights, where each comes of one line of a changelog.
+fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    if matches!(plan, LogicalPlan::Unnest(_))
+        && plan.schema().has_column_with_unqualified_name(COPIES)
+    {
+        return scanned(plan);
+    }
+    let (inputs, exprs) = (plan.inputs(), plan.expressions());
+    let varies = |expr: &Expr| {
+        expr.is_volatile() || expr.exists(|part| Ok(is_subquery(part))).unwrap_or(true)
+    };
+    let ([input], false) = (inputs.as_slice(), exprs.iter().any(varies)) else { return Ok(None) };
+    let Some(lines) = lines(input)? else { return Ok(None) };
+    if let LogicalPlan::Projection(_) = plan {
+        return LogicalPlanBuilder::from(lines)
+            .project(exprs.into_iter().chain([ident(WEIGHT)]))?
+            .build()
+            .map(Some);
+    }
+    let passes = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_))
+        || node_of::<Watermark>(plan).is_some();
+    passes.then(|| plan.with_new_exprs(exprs, vec![lines])).transpose()
+}
+
+/// Returns what [`rows`](super::rows) adds up.
+fn scanned(rows: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    let mut nodes = std::iter::successors(Some(rows), |plan| plan.inputs().pop());
+    if let Some(LogicalPlan::Aggregate(sum)) =
+        nodes.find(|it| matches!(it, LogicalPlan::Aggregate(_)))
+        && let scan @ LogicalPlan::TableScan(_) = &*sum.input
+        && let Expr::AggregateFunction(call) = unaliased(&sum.aggr_expr[0])
+    {
+        let columns =
+            sum.group_expr.iter().cloned().chain([call.params.args[0].clone().alias(WEIGHT)]);
+        return LogicalPlanBuilder::from(scan.clone()).project(columns)?.build().map(Some);
+    }
+    Ok(None)
+}
