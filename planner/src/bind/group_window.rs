@@ -11,14 +11,16 @@ use std::ops::ControlFlow;
 use datafusion::error::{DataFusionError, Result};
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgOperator, FunctionArguments,
-    GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned, TableFactor, VisitorMut,
+    GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned, TableFactor, TableWithJoins,
+    VisitorMut,
 };
 use sqlparser::tokenizer::Span;
 
 use self::auxiliary::WindowColumns;
-use super::window_table::{GROUPED, KEYS, argument_names};
+use super::window_table::{GROUPED, KEYS, UNSELECTED, argument_names};
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::hint;
+use crate::parse::snippet;
 use crate::visit::visit_mut;
 
 /// Rewrites every SELECT of a query.
@@ -62,22 +64,22 @@ fn rewrite_select(select: &mut Select) -> Result<Option<Function>> {
     let mut columns = WindowColumns::of(window.as_ref());
     break_with(visit_mut(&mut select.projection, &mut columns))?;
     break_with(visit_mut(&mut select.having, &mut columns))?;
-    let asked = columns.asked;
+    let mut asked = columns.asked;
     // What stands elsewhere belongs to no window.
     break_with(visit_mut(select, &mut WindowColumns::of(None)))?;
     let Some(call) = window else { return Ok(None) };
-    let [from] = select.from.as_mut_slice() else {
-        return Err(over_join(&call));
-    };
-    if !from.joins.is_empty() {
-        return Err(over_join(&call));
-    }
     let count = if asked.is_empty() { 2 } else { 3 };
     let keys = match &select.group_by {
         GroupByExpr::Expressions(keys, _) if kind(&call) == Some("SESSION") => keys.clone(),
         _ => Vec::new(),
     };
-    wrap(&mut from.relation, &call, asked, keys)?;
+    // A row that WHERE leaves out keeps no session going.
+    let is_filtered = kind(&call) == Some("SESSION") && select.selection.is_some();
+    if is_filtered || !matches!(select.from.as_slice(), [from] if from.joins.is_empty()) {
+        select.from = vec![TableWithJoins { relation: take_rows(select), joins: Vec::new() }];
+        asked.push(Ident::new(UNSELECTED));
+    }
+    wrap(&mut select.from[0].relation, &call, asked, keys)?;
     if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
         let names = ["window_start", "window_end", "window_time"];
         keys.extend(names.into_iter().take(count).map(|name| Expr::Identifier(Ident::new(name))));
@@ -123,9 +125,13 @@ fn break_with(flow: ControlFlow<DataFusionError>) -> Result<()> {
     }
 }
 
-fn over_join(call: &Function) -> DataFusionError {
-    let message = format!("GROUP BY {} over a join is not supported", call.name);
-    fail(unsupported(call.name.span(), message).with_help("put the join into a subquery"))
+/// Makes one table of FROM and WHERE.
+fn take_rows(select: &mut Select) -> TableFactor {
+    let mut subquery = snippet::query("SELECT 1");
+    if let SetExpr::Select(rows) = &mut *subquery.body {
+        (rows.from, rows.selection) = (std::mem::take(&mut select.from), select.selection.take());
+    }
+    TableFactor::Derived { lateral: false, subquery, alias: None, sample: None }
 }
 
 /// Puts a window around a table, which keeps its alias. `asked` are names of further arguments, `keys`

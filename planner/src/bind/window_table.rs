@@ -2,7 +2,7 @@
 
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
-use datafusion::common::{Column, DFSchema, ExprSchema};
+use datafusion::common::{Column, DFSchema, ExprSchema, TableReference};
 use datafusion::error::Result;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
@@ -55,6 +55,8 @@ pub(super) const PROCTIME: &str = "its PROCTIME";
 
 /// What a group window is grouped by beside itself: each of these has sessions of its own.
 pub(super) const KEYS: &str = "its keys";
+/// Of the query that stands for the table only FROM and WHERE count, whose tables keep their names.
+pub(super) const UNSELECTED: &str = "its FROM";
 
 /// Returns the names of a windowing function's arguments.
 pub(super) fn argument_names(function: &str) -> &'static [&'static str] {
@@ -99,7 +101,7 @@ fn call_of(relation: &TableFactor) -> Option<Call> {
 
 impl Call {
     fn plan(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
-        let input = context.plan(self.data()?)?;
+        let input = self.input(context)?;
         let (time, domain) = self.time(&input)?;
         self.check_kind(domain == Domain::Event)?;
         let length = |name, context: &mut dyn RelationPlannerContext| match self.argument(name)? {
@@ -123,7 +125,7 @@ impl Call {
 
     /// Plans SESSION, whose windows are cut by the rows of each key.
     fn sessions(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
-        let input = context.plan(self.data()?)?;
+        let input = self.input(context)?;
         let (Some(time), _) = self.time(&input)? else {
             let message = "SESSION of processing time is not supported";
             return Err(fail(unsupported(self.span, message).with_help("use an event time")));
@@ -273,6 +275,15 @@ impl Call {
             }
         }
         Ok(None)
+    }
+
+    fn input(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
+        Ok(match context.plan(self.data()?)? {
+            LogicalPlan::Projection(select) if self.asked(UNSELECTED).is_some() => {
+                (*select.input).clone()
+            }
+            table => table,
+        })
     }
 
     /// Returns the table that is cut into windows.
@@ -443,7 +454,11 @@ fn named(names: Vec<Ident>, hints: &[SqlExpr]) -> TableFactor {
 
 fn resolve(schema: &DFSchema, names: &[Ident]) -> Result<Column> {
     let wanted = names.last().map(|name| name.value.as_str()).unwrap_or_default();
-    let found = schema.columns().into_iter().find(|column| column.name == wanted);
+    let table = names.iter().nth_back(1).map(|name| name.value.as_str());
+    // An alias of the only table stands above the window.
+    let is_foreign = |column: &Column| column.relation.as_ref().map(TableReference::table) != table;
+    let found =
+        schema.columns().into_iter().filter(|column| column.name == wanted).min_by_key(is_foreign);
     found.ok_or_else(|| {
         let span = names.last().map_or_else(Span::empty, |name| name.span);
         let candidates: Vec<&str> =

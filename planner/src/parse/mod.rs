@@ -6,6 +6,7 @@ mod dialect;
 mod hint;
 pub(crate) mod interval;
 mod query;
+pub(crate) mod snippet;
 mod source;
 mod split;
 mod table;

@@ -1,0 +1,54 @@
+//! Syntax trees of the planner's own, written as SQL.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{Expr, Query, SetExpr, Value, VisitorMut};
+use sqlparser::dialect::GenericDialect;
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::Tokenizer;
+
+use crate::visit::visit_mut;
+
+/// Parses a query.
+pub(crate) fn query(text: &str) -> Box<Query> {
+    parser(text).parse_query().expect("our own SQL is right")
+}
+
+/// Parses an expression. `$0`, `$1` and so on stand for `values`, and `VALUES (0)` for `rows`.
+pub(crate) fn expression(text: &str, values: &[Expr], rows: Option<&Query>) -> Expr {
+    let mut expr = parser(text).parse_expr().expect("our own SQL is right");
+    let _ = visit_mut(&mut expr, &mut Parts { values, rows });
+    expr
+}
+
+/// Tokens have no places: these would be taken for places in the statement.
+fn parser(text: &str) -> Parser<'static> {
+    let tokens = Tokenizer::new(&GenericDialect, text).tokenize().expect("our own SQL is right");
+    Parser::new(&GenericDialect).with_tokens(tokens)
+}
+
+struct Parts<'a> {
+    values: &'a [Expr],
+    rows: Option<&'a Query>,
+}
+
+impl VisitorMut for Parts<'_> {
+    type Break = ();
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if let Expr::Value(value) = expr
+            && let Value::Placeholder(name) = &value.value
+            && let Ok(index) = name[1..].parse::<usize>()
+        {
+            *expr = Expr::Nested(Box::new(self.values[index].clone()));
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        if let (SetExpr::Values(_), Some(rows)) = (&*query.body, self.rows) {
+            query.clone_from(rows);
+        }
+        ControlFlow::Continue(())
+    }
+}
