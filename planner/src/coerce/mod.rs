@@ -15,6 +15,7 @@ mod emitted;
 mod equal;
 mod frames;
 mod grouping;
+mod hoist;
 mod lateral;
 mod lists;
 mod literals;
@@ -66,6 +67,7 @@ pub(crate) fn prepare(
     functions: &Registry,
 ) -> Result<LogicalPlan> {
     let plan = repeated::of_plan(literals::of_plan(plan)?)?;
+    let plan = walk(plan, &[&hoist::of_node], &[])?;
     let equality = Equality::new(functions)?;
     let plan = walk(
         plan,

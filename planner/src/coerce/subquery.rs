@@ -16,8 +16,8 @@ use datafusion::common::{DFSchemaRef, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
-    SkipType, Subquery, binary_expr, lit, when,
+    BinaryExpr, Case, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, LogicalPlanBuilder,
+    Operator, SkipType, Subquery, binary_expr, lit, when,
 };
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::Span;
@@ -80,15 +80,11 @@ impl Condition<'_> {
                 self.parts(expr, Place::Truth)
             }
             expr if is_link(&expr) => self.parts(expr, place),
-            // Joins would draw it more than once for a row, or once for all.
-            Expr::InSubquery(InSubquery { expr, .. })
-            | Expr::SetComparison(SetComparison { expr, .. })
-                if expr.is_volatile() =>
+            Expr::Case(ref case)
+                if place != Place::Anywhere
+                    && let Some(test) = only_truth(case) =>
             {
-                let message = "IN, ANY or ALL with a query is not supported of a value that changes with each call";
-                Err(fail(
-                    unsupported(Span::empty(), message).with_help("select it as a column first"),
-                ))
+                Ok(Transformed::yes(self.of(test.clone(), place)?.data))
             }
             Expr::Exists(test) => exists(test),
             Expr::SetComparison(test) => self.compared(test),
@@ -214,6 +210,17 @@ impl Condition<'_> {
 
 fn three_valued(is_true: Expr, is_unknown: Expr) -> Result<Expr> {
     when(is_true, lit(true)).when(is_unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(false))
+}
+
+/// Returns the one test on which a [three-valued](three_valued) condition is true.
+fn only_truth(case: &Case) -> Option<&Expr> {
+    let [(test, yes), (_, unknown)] = case.when_then_expr.as_slice() else { return None };
+    let is_one = case.expr.is_none()
+        && is_subquery(test)
+        && **yes == lit(true)
+        && unknown.as_literal()?.is_null()
+        && *case.else_expr.as_deref()? == lit(false);
+    is_one.then_some(test)
 }
 
 /// Gives the column of a query a qualifier where it has none, as that of a UNION: DataFusion takes it

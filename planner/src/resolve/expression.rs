@@ -21,6 +21,7 @@ use super::rewrite::{
     rewrite_rounding,
 };
 use super::scope::Scope;
+use super::tuples;
 use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::parse::{interval, named_type};
@@ -131,7 +132,15 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
         if let Expr::CompoundFieldAccess { access_chain, .. } = expr {
             access_chain.iter_mut().for_each(quote_field);
         }
+        if let Expr::Function(call) = expr {
+            tuples::count_as_one(call);
+        }
         let rewritten = match &*expr {
+            Expr::InSubquery { expr, subquery, negated } if let Expr::Tuple(values) = &**expr => {
+                let test =
+                    tuples::is_in(values, subquery, *negated, self.resolver.context.functions);
+                test.map_err(|error| self.resolver.errors.push(error)).ok()
+            }
             Expr::Function(function) => self.resolver.rewrite(function),
             other => rewrite_rounding(other)
                 .or_else(|| rewrite_quantified(other))

@@ -17,6 +17,7 @@ mod rewrite;
 mod scope;
 mod star;
 mod system;
+mod tuples;
 mod using;
 mod window;
 

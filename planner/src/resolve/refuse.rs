@@ -203,10 +203,6 @@ impl Visitor for Refusals {
             Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span }) => {
                 ("a parameter", *span, "write the value, or ${NAME} and -D NAME=value")
             }
-            Expr::InSubquery { expr, .. } if matches!(**expr, Expr::Tuple(_)) => {
-                let help = "write EXISTS (SELECT … WHERE …), or join";
-                ("IN (SELECT …) of several columns", expr.span(), help)
-            }
             Expr::Substring { expr, substring_from: None, substring_for: None, .. } => {
                 ("SUBSTRING of one argument", expr.span(), "say from where: SUBSTRING(text, 1, 3)")
             }

@@ -13,6 +13,7 @@ use sqlparser::tokenizer::Span;
 use super::expression::plain_arguments;
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::parse::call;
+use crate::parse::snippet;
 
 /// Names of the functions that become other expressions, each with its number of arguments.
 pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
@@ -26,6 +27,7 @@ pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
     ("MOD", 2),
     ("MONTH", 1),
     ("QUARTER", 1),
+    ("RAND_INTEGER", 1),
     ("SECOND", 1),
     ("TIMESTAMPADD", 3),
     ("WEEK", 1),
@@ -87,6 +89,7 @@ pub(super) fn rewrite_call(function: &Function) -> Option<Result<Expr, SqlError>
     let expr = match name.as_str() {
         "MOD" => binary(next(), BinaryOperator::Modulo, next()),
         "IF" => conditional(next(), next(), next()),
+        "RAND_INTEGER" => snippet::expression("CAST(RANDOM() * $0 AS INT)", &[next()], None),
         "CEILING" => call("ceil", vec![next()], span),
         "TIMESTAMPADD" => return Some(timestamp_add(&next(), next(), next(), span)),
         // SQL counts weekdays from Sunday = 1, Postgres and DataFusion from 0.
