@@ -106,7 +106,8 @@ impl OrderedGroups {
             let group = &self.groups[ids[*row as usize] as usize];
             group.len() < count || !group.ends_before(&self.bytes, self.format.order(*row as usize))
         };
-        let first: Vec<u32> = (0..ids.len() as u32).filter(may_be_first).collect();
+        let first = (0..ids.len() as u32).filter(may_be_first).collect();
+        let first = self.first_of_batch(first, &ids, count.max(1) as usize);
         if first.len() == ids.len() {
             self.format.encode(rows)?;
             return Ok(ids);
@@ -116,6 +117,27 @@ impl OrderedGroups {
             .map_err(|error| Error::compute("pick the first rows", error))?;
         self.format.encode(&rows)?;
         Ok(found)
+    }
+
+    /// Leaves out those of some rows that come behind `count` others of them in their group.
+    fn first_of_batch(&self, mut rows: Vec<u32>, ids: &[u32], count: usize) -> Vec<u32> {
+        let id_and_row = |row: &u32| u64::from(ids[*row as usize]) << 32 | u64::from(*row);
+        let mut by_group: Vec<u64> = rows.iter().map(id_and_row).collect();
+        by_group.sort_unstable();
+        let row = |both: &u64| *both as u32 as usize;
+        let order = |both: &u64| self.format.order(row(both));
+        let mut is_behind = vec![false; ids.len()];
+        for group in
+            by_group.chunk_by_mut(|one, next| one >> 32 == next >> 32).filter(|it| it.len() > count)
+        {
+            let (_, last, rest) = group.select_nth_unstable_by_key(count - 1, order);
+            // Ties are broken by the other columns.
+            for other in rest {
+                is_behind[row(other)] = order(other) != order(last);
+            }
+        }
+        rows.retain(|row| !is_behind[*row as usize]);
+        rows
     }
 
     fn intern(&mut self, rows: &RecordBatch) -> Result<Vec<u32>> {
