@@ -85,9 +85,12 @@ pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
     for word in words {
         hash = fold_multiply(hash ^ u64::from_le_bytes(*word), WORD);
     }
-    let mut tail = [0; 8];
-    tail[..rest.len()].copy_from_slice(rest);
-    fold_multiply(hash ^ u64::from_le_bytes(tail), TAIL)
+    // The rest with zeros behind it. Copying it takes longer than all else.
+    let tail = match bytes.last_chunk() {
+        Some(last) => u64::from_le_bytes(*last).unbounded_shr(64 - 8 * rest.len() as u32),
+        None => rest.iter().rfold(0, |tail, byte| tail << 8 | u64::from(*byte)),
+    };
+    fold_multiply(hash ^ tail, TAIL)
 }
 
 fn fold_multiply(left: u64, right: u64) -> u64 {

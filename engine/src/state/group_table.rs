@@ -103,6 +103,7 @@ impl GroupTable {
             .append(scratch, keys)
             .map_err(|error| Error::compute("encode the keys of groups", error))?;
         found.reserve(rows);
+        self.ids.warm(hashes);
         for (key, hash) in scratch.iter().zip(hashes) {
             let (places, texts, known) = (&self.places, &self.texts, &self.hashes);
             let same = |id: &u32| {

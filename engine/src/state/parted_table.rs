@@ -52,6 +52,16 @@ impl<T> PartedTable<T> {
         self.parts[self.part_of(hash)].find(hash, is_same)
     }
 
+    /// Brings the places of hashes into the processor's cache, if the table is large. In a loop that does nothing else
+    /// many are fetched at once.
+    pub(crate) fn warm(&self, hashes: &[u64]) {
+        if self.parts.len() > 1 {
+            std::hint::black_box(
+                hashes.iter().filter(|hash| self.find(**hash, |_| true).is_some()).count(),
+            );
+        }
+    }
+
     /// Finds the entry with this hash that `is_same` takes; see [`HashTable::find_entry`].
     pub(crate) fn find_entry(
         &mut self,

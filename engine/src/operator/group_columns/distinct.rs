@@ -120,38 +120,42 @@ impl<V: Values> Distinct<V> {
         let recent = (mode == ChangelogMode::AppendOnly && is_cheap).then(Vec::new);
         Self { values, counts, recent, inner }
     }
-}
 
-impl<V: Values> Column for Distinct<V> {
-    fn grow(&mut self, groups: usize) {
-        self.counts.of_group.grow(groups, || 0);
-        self.inner.grow(groups);
+    /// Returns the rows that count and whose values were not seen lately; `None` where that is not known.
+    fn unseen(
+        &mut self,
+        ids: &[u32],
+        args: &[ArrayRef],
+        weights: Option<&[i8]>,
+    ) -> Result<Option<Vec<u32>>> {
+        let Counts { entries, hasher, .. } = &self.counts;
+        let is_large =
+            entries.memory_bytes() > RECENT_SHARE * RECENT_VALUES * size_of::<Recent<V::Owned>>();
+        let Some(recent) = self.recent.as_mut().filter(|_| is_large) else { return Ok(None) };
+        recent.resize_with(RECENT_VALUES, || None);
+        let (mut rows, mut hashes) = (Vec::new(), Vec::new());
+        self.values.each(args, |row, value| {
+            let Some(value) = value.filter(|_| weights.is_none_or(|all| all[row] != 0)) else {
+                return;
+            };
+            let hash = hasher.hash_one((ids[row], Keyed(value)));
+            let place = &mut recent[hash as usize % RECENT_VALUES];
+            if place.as_ref().is_none_or(|(id, seen)| *id != ids[row] || seen.borrow() != value) {
+                *place = Some((ids[row], value.into()));
+                rows.push(row as u32);
+                hashes.push(hash);
+            }
+        })?;
+        entries.warm(&hashes);
+        Ok(Some(rows))
     }
 
-    fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
+    fn count(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
         let (mut rows, mut groups, mut changes) = (Vec::new(), Vec::new(), Vec::new());
-        let counts = &mut self.counts;
-        let is_large = counts.entries.memory_bytes()
-            > RECENT_SHARE * RECENT_VALUES * size_of::<Recent<V::Owned>>();
-        let mut recent = self.recent.as_mut().filter(|_| is_large);
-        if let Some(recent) = &mut recent {
-            recent.resize_with(RECENT_VALUES, || None);
-        }
         self.values.each(args, |row, value| {
             let weight = weights.map_or(1, |weights| weights[row]);
             let Some(value) = value.filter(|_| weight != 0) else { return };
-            if let Some(recent) = &mut recent {
-                let place = &mut recent
-                    [counts.hasher.hash_one((ids[row], Keyed(value))) as usize % RECENT_VALUES];
-                if place
-                    .as_ref()
-                    .is_some_and(|(id, seen)| *id == ids[row] && seen.borrow() == value)
-                {
-                    return;
-                }
-                *place = Some((ids[row], value.into()));
-            }
-            let (before, after) = counts.add(ids[row], value, i64::from(weight));
+            let (before, after) = self.counts.add(ids[row], value, i64::from(weight));
             if (before > 0) != (after > 0) {
                 rows.push(row as u32);
                 groups.push(ids[row]);
@@ -161,9 +165,27 @@ impl<V: Values> Column for Distinct<V> {
         if rows.is_empty() {
             return Ok(());
         }
-        let args = take_arrays(args, &UInt32Array::from(rows), None)
-            .map_err(|error| Error::compute("gather distinct values", error))?;
-        self.inner.update(&groups, &args, Some(&changes))
+        self.inner.update(&groups, &take_rows(args, rows)?, Some(&changes))
+    }
+}
+
+fn take_rows(args: &[ArrayRef], rows: Vec<u32>) -> Result<Vec<ArrayRef>> {
+    take_arrays(args, &UInt32Array::from(rows), None)
+        .map_err(|error| Error::compute("gather distinct values", error))
+}
+
+impl<V: Values> Column for Distinct<V> {
+    fn grow(&mut self, groups: usize) {
+        self.counts.of_group.grow(groups, || 0);
+        self.inner.grow(groups);
+    }
+
+    fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
+        let Some(rows) = self.unseen(ids, args, weights)? else {
+            return self.count(ids, args, weights);
+        };
+        let ids: Vec<u32> = rows.iter().map(|row| ids[*row as usize]).collect();
+        self.count(&ids, &take_rows(args, rows)?, None)
     }
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {

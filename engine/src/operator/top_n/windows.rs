@@ -1,6 +1,5 @@
 //! Groups that are complete when their window is over.
 
-
 use crate::graph::TopNSpec;
 use crate::operator::OperatorContext;
 use crate::operator::lateness::Lateness;
