@@ -29,14 +29,13 @@ pub(super) fn decode(
     });
     let mut columns: Vec<Column<'_>> = columns.collect::<Option<_>>()?;
     let (text, mut begin) = (std::str::from_utf8(text).ok()?, 0);
+    let mut layout = Vec::new();
     for (row, end) in ends.enumerate() {
         let mut line = Scanner { text: text.get(begin..end)?, at: 0 };
-        line.object(0, &mut |key, kind, value| {
-            columns
-                .iter_mut()
-                .find(|column| column.name == key)
-                .map_or(Some(()), |it| it.set(row, kind, value))
-        })?;
+        if line.row_like(&layout, &mut columns, row).is_none() {
+            line.at = 0;
+            line.any_row(&mut layout, &mut columns, row)?;
+        }
         begin = line.peek().is_none().then_some(end)?;
     }
     let mut fits = true;
@@ -84,6 +83,9 @@ impl<'a> Column<'a> {
     }
 }
 
+/// What stands before each value of a line, from the end of the one before, and the value's column.
+type Layout<'a> = Vec<(&'a str, Option<usize>)>;
+
 /// Reads one line. Its methods return `None` where something else comes than they read.
 struct Scanner<'a> {
     text: &'a str,
@@ -91,6 +93,44 @@ struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
+    /// Reads a line that differs from another one in its values alone, as most do.
+    fn row_like(
+        &mut self,
+        layout: &Layout<'a>,
+        columns: &mut [Column<'a>],
+        row: usize,
+    ) -> Option<()> {
+        for (before, column) in layout {
+            self.at += self.rest().starts_with(before.as_bytes()).then_some(before.len())?;
+            let (kind, value) = self.value(0)?;
+            if let Some(column) = column {
+                columns[*column].set(row, kind, value)?;
+            }
+        }
+        self.take(b'}').filter(|()| !layout.is_empty())
+    }
+
+    /// Reads a line and notes its layout.
+    fn any_row(
+        &mut self,
+        layout: &mut Layout<'a>,
+        columns: &mut [Column<'a>],
+        row: usize,
+    ) -> Option<()> {
+        for column in layout.drain(..).filter_map(|(_, column)| column) {
+            columns[column].values[row] = None;
+        }
+        let mut end = 0;
+        self.list(*b"{}", |this| {
+            let key = this.key()?;
+            let column = columns.iter().position(|column| column.name == key);
+            layout.push((this.text.get(end..this.at)?, column));
+            let (kind, value) = this.value(0)?;
+            end = this.at;
+            column.map_or(Some(()), |column| columns[column].set(row, kind, value))
+        })
+    }
+
     fn rest(&self) -> &'a [u8] {
         &self.text.as_bytes()[self.at..]
     }
@@ -126,17 +166,9 @@ impl<'a> Scanner<'a> {
         self.take(close)
     }
 
-    fn object(
-        &mut self,
-        depth: usize,
-        visit: &mut impl FnMut(&str, Kind, &'a str) -> Option<()>,
-    ) -> Option<()> {
-        self.list(*b"{}", |this| {
-            let (_, key) = this.string().filter(|(kind, _)| *kind != Kind::Compound)?;
-            this.take(b':')?;
-            let (kind, value) = this.value(depth)?;
-            visit(key, kind, value)
-        })
+    fn key(&mut self) -> Option<&'a str> {
+        let (_, key) = self.string().filter(|(kind, _)| *kind != Kind::Compound)?;
+        self.take(b':').map(|()| key)
     }
 
     #[inline]
@@ -159,7 +191,7 @@ impl<'a> Scanner<'a> {
     #[inline(never)]
     fn nested(&mut self, depth: usize) -> Option<()> {
         match self.peek().filter(|_| depth < DEPTH_MAX)? {
-            b'{' => self.object(depth, &mut |_, _, _| Some(())),
+            b'{' => self.list(*b"{}", |this| this.key().and_then(|_| this.value(depth)).map(drop)),
             _ => self.list(*b"[]", |this| this.value(depth).map(drop)),
         }
     }
