@@ -33,7 +33,7 @@ pub use self::order::SortKey;
 pub(crate) use self::order::goes_by_order;
 pub use self::restart::RestartStrategy;
 pub use self::window::{Window, WindowSpec};
-use crate::{OperatorId, StageId};
+use crate::{Opaque, OperatorId, StageId};
 
 /// A DAG of stages. Stages are in topological order: every edge leads to a later stage.
 #[derive(Debug, Clone)]
@@ -185,7 +185,7 @@ pub struct SourceSpec {
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchQuery {
     /// The plan, optimised; each scan is of a [`QueryTable`](crate::batch_query::QueryTable).
-    pub plan: LogicalPlan,
+    pub plan: Opaque<LogicalPlan>,
     /// Into how many parts rows are divided that are worked on side by side.
     pub parallelism: usize,
 }

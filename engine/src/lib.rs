@@ -37,6 +37,7 @@ pub mod held;
 mod ids;
 mod map_entries;
 pub mod memory;
+mod opaque;
 pub mod operator;
 mod row_kind;
 pub mod state;
@@ -48,4 +49,5 @@ pub mod wording;
 
 pub use error::{Error, ErrorKind, Result};
 pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
+pub use opaque::Opaque;
 pub use row_kind::{RowKind, row_kinds};

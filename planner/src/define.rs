@@ -58,7 +58,7 @@ impl Definer<'_> {
         let view = ViewDefinition {
             name: create.name.value.clone(),
             columns: create.columns.iter().map(|name| name.value.clone()).collect(),
-            query: create.query.clone(),
+            query: (*create.query).clone().into(),
             query_sql: create.query_sql.clone(),
             temporary: create.mode.temporary,
             comment: create.comment.clone(),

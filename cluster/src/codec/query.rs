@@ -50,7 +50,7 @@ pub(super) fn decode(query: &proto::Query, functions: &TaskContext) -> Result<Ba
                 query.shape
             )));
         }
-        Ok(BatchQuery { plan, parallelism: (query.parallelism as usize).max(1) })
+        Ok(BatchQuery { plan: plan.into(), parallelism: (query.parallelism as usize).max(1) })
     })
 }
 

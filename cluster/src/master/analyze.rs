@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use chrono::DateTime;
-use rainstorm_engine::graph::Stage;
 use rainstorm_engine::Error;
+use rainstorm_engine::graph::Stage;
 use rainstorm_planner::annotated_graph;
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rainstorm_engine::graph::BatchQuery;
 use futures::TryStreamExt;
 use rainstorm_engine::Error;
 use rainstorm_engine::batch_query;
 use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::memory::MemoryBudget;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 
-use crate::identity::unique_id;
 use super::analyze::show_plan;
 use super::events::{Events, Stop, rows_started, send, send_rows};
 use super::planning::Planning;
+use crate::identity::unique_id;
 
 /// Runs them on the threads that plan.
 pub(super) struct BatchQueries {

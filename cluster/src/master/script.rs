@@ -12,9 +12,7 @@ use object_store::path::Path;
 use rainstorm_engine::{Epoch, Error, JobId};
 use rainstorm_planner::script::{JobPlan, Step};
 use rainstorm_proto::client::execute_event::Event;
-use rainstorm_proto::client::{
-    ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished,
-};
+use rainstorm_proto::client::{ExecuteRequest, Failed, Finished, JobStarted, Rows, RowsFinished};
 use tokio::sync::mpsc;
 
 use super::admin::Admin;

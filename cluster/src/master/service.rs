@@ -1,6 +1,5 @@
 //! What workers tell the master.
 
-
 use rainstorm_engine::{Attempt, Generation};
 use rainstorm_proto::master::master_server::Master as MasterService;
 use rainstorm_proto::master::report_request::Report;

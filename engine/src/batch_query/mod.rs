@@ -149,7 +149,7 @@ async fn start(
     memory: &Arc<MemoryBudget>,
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
-    let plan = at(connectors.clock.now_ms(), || at_one_time(query.plan.clone()))?;
+    let plan = at(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
     let plan = with_tables(plan, in_order, connectors, skipped_rows)?;
     let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
     let pool = Arc::new(BudgetPool::new(Arc::clone(memory)));

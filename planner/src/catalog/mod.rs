@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use rainstorm_engine::Opaque;
 use rainstorm_engine::connector::TableOptions;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use sqlparser::ast::{Expr, Query};
@@ -23,7 +24,7 @@ pub struct TableDefinition {
     /// The columns in their order.
     pub columns: Vec<Column>,
     /// WATERMARK FOR: the event time's column, and the watermark of a row over all columns.
-    pub watermark: Option<(String, Expr)>,
+    pub watermark: Option<(String, Opaque<Expr>)>,
     /// PRIMARY KEY … NOT ENFORCED columns.
     pub primary_key: Vec<String>,
     /// PARTITIONED BY columns.
@@ -57,12 +58,11 @@ pub struct Column {
 
 /// Where a column's values come from.
 #[derive(Debug, Clone, PartialEq)]
-#[expect(clippy::large_enum_variant, reason = "there are few of them, and none on a hot path")]
 pub enum ColumnKind {
     /// The connector.
     Physical,
     /// An expression over the physical columns; cannot be written.
-    Computed(Expr),
+    Computed(Opaque<Expr>),
 }
 
 /// Makes a column that the lines of a changelog have beside the row.
@@ -169,7 +169,7 @@ pub struct ViewDefinition {
     /// Names of the columns; empty: the query's own.
     pub columns: Vec<String>,
     /// The query as written; names in it are resolved where the view is used.
-    pub query: Box<Query>,
+    pub query: Opaque<Query>,
     /// The query's text.
     pub query_sql: String,
     /// Whether it ends with its session.
@@ -189,7 +189,7 @@ pub struct FunctionDefinition {
     pub return_type: DataType,
     /// The result, over the arguments; functions of this kind that it was written with are
     /// expanded, so that it outlives them.
-    pub body: Expr,
+    pub body: Opaque<Expr>,
     /// Whether it ends with its session.
     pub temporary: bool,
 }

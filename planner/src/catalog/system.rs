@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::IntervalMonthDayNano;
+use rainstorm_engine::Opaque;
 use sqlparser::ast::{BinaryOperator, Expr, Ident};
 use sqlparser::dialect::GenericDialect;
 use sqlparser::parser::Parser;
@@ -89,10 +90,10 @@ pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> 
     })
 }
 
-fn delayed(by: IntervalMonthDayNano) -> (String, Expr) {
+fn delayed(by: IntervalMonthDayNano) -> (String, Opaque<Expr>) {
     let left = Box::new(Expr::Identifier(Ident::new("ts")));
     let right = Box::new(interval::of_parts(by, Span::empty()));
-    ("ts".to_owned(), Expr::BinaryOp { left, op: BinaryOperator::Minus, right })
+    ("ts".to_owned(), Expr::BinaryOp { left, op: BinaryOperator::Minus, right }.into())
 }
 
 fn table(

@@ -42,7 +42,7 @@ pub(super) fn define_function(
         name: create.name.value.clone(),
         args: args.collect(),
         return_type: create.return_type.clone(),
-        body,
+        body: body.into(),
         temporary: create.mode.temporary,
     })
 }

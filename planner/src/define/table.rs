@@ -33,7 +33,8 @@ impl Definer<'_> {
         }
         SqlErrors::check(errors)?;
         if let Some((time, expr)) = &create.watermark {
-            table.watermark = Some(watermark(context, &schema, time, expr)?);
+            let (time, expr) = watermark(context, &schema, time, expr)?;
+            table.watermark = Some((time, expr.into()));
         }
         self.set_options(&mut table, create)?;
         if table.physical_columns().next().is_none() {
@@ -160,7 +161,7 @@ fn column(
             let field = expression_type(context, &expr, physical)?;
             let data_type = field.data_type().clone();
             let declared = type_sql(&data_type);
-            (data_type, declared, field.is_nullable(), ColumnKind::Computed(expr))
+            (data_type, declared, field.is_nullable(), ColumnKind::Computed(expr.into()))
         }
     };
     let (name, comment) = (clause.name.value.clone(), clause.comment.clone());

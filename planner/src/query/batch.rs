@@ -48,7 +48,7 @@ impl BatchPlan {
         let optimized = without_empty_relations(optimized)?.rewrite_up(leaves::of_node)?.data;
         let filtered = with_filters_at_sources(constants::hidden(optimized)?)?;
         let parallelism = settings.parallelism().unwrap_or(1);
-        let query = Arc::new(BatchQuery { plan: with_sources(filtered)?, parallelism });
+        let query = Arc::new(BatchQuery { plan: with_sources(filtered)?.into(), parallelism });
         Ok(Self { plan, query })
     }
 }

@@ -258,7 +258,7 @@ impl Resolver<'_> {
             self.errors.push(SqlError::at(SqlErrorCode::Type, name.span, message));
             return None;
         }
-        let mut body = definition.body.clone();
+        let mut body = (*definition.body).clone();
         let _ = visit_mut(&mut body, &mut Substitution { definition, arguments: &arguments });
         Some(cast(body, &definition.return_type))
     }

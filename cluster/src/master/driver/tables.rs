@@ -9,7 +9,6 @@ use rainstorm_engine::connector::{self, CommitId, Committable, SinkRef};
 use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget};
 use rainstorm_engine::{ErrorKind, OperatorId, Result};
 
-
 /// How often a commit that failed is repeated before the job fails.
 const COMMIT_RETRIES_MAX: u32 = 3;
 /// How much longer each pause before that is than the one before.
