@@ -105,13 +105,9 @@ impl ChangelogJoin {
     fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
         let Some((side, mut batch)) = self.backlog.0.pop_front() else { return Ok(None) };
         let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
-        let (other, mut candidates) = (&mut self.sides[1 - side], 0);
-        other.prepare(hashes.len());
-        let last = hashes.iter().position(|hash| {
-            other.find(*hash, |_| candidates += 1);
-            candidates >= CANDIDATES_AT_ONCE
-        });
-        if let Some(rows) = last.map(|last| last + 1).filter(|rows| *rows < hashes.len()) {
+        self.sides[1 - side].prepare(hashes.len());
+        let rows = self.sides[1 - side].probes_until(&hashes, CANDIDATES_AT_ONCE);
+        if rows < hashes.len() {
             self.backlog.0.push_front((side, batch.slice(rows, hashes.len() - rows)));
             batch = batch.slice(0, rows);
             hashes.truncate(rows);

@@ -443,3 +443,19 @@ fn rows_that_are_put_off_are_joined_once_after_a_restore() {
         assert_eq!(standing(&mut test), rest);
     }
 }
+
+#[test]
+fn rows_that_trickle_in_expire_one_by_one() {
+    let spec = OperatorSpec::ChangelogJoin(spec(JoinType::Inner, [APPEND; 2]));
+    let mut test = Harness::with_ports_and_ttl(spec, &["k:int"; 2], "k:int rk:int", 1000);
+    for key in 0..5 {
+        test.time(700 * key);
+        test.rows_at(0, &format!("+ {key}"));
+        test.snapshot();
+    }
+    let state = test.snapshot();
+    for mut test in [test.restored(&state, 0, 1), test] {
+        test.rows_at(1, "+ 0\n + 1\n + 2\n + 3\n + 4");
+        test.expect("+ 3 3\n + 4 4");
+    }
+}

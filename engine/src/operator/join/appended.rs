@@ -71,20 +71,22 @@ impl AppendedRows {
         let Some(ttl) = &mut self.ttl else { return 0 };
         let old = ttl.sweep(now).saturating_sub(ttl.interval_ms());
         let last_old = self.runs.iter().take_while(|(first, _)| *first <= old).last();
-        let dropped = self.drop_first(last_old.map_or(0, |(_, end)| *end));
+        let dropped = last_old.map_or(0, |(_, end)| *end);
+        self.drop_first(dropped);
         if let Some(ttl) = self.ttl.as_mut().filter(|_| self.table.len() > 0) {
             ttl.plan(now);
         }
         dropped
     }
 
-    /// Drops the batches that lie whole among the first `count` rows, and returns how many they had.
-    pub(super) fn drop_first(&mut self, count: usize) -> usize {
-        let dropped = if count > 0 { self.table.drop_first(count) } else { 0 };
-        self.runs.retain(|(_, end)| *end > dropped);
-        self.runs.iter_mut().for_each(|(_, end)| *end -= dropped);
-        self.changed.drop_first(dropped);
-        dropped
+    /// Drops the first `count` rows.
+    pub(super) fn drop_first(&mut self, count: usize) {
+        if count > 0 {
+            self.table.drop_first(count);
+        }
+        self.runs.retain(|(_, end)| *end > count);
+        self.runs.iter_mut().for_each(|(_, end)| *end -= count);
+        self.changed.drop_first(count);
     }
 
     /// Adds to the rows of these rising numbers when their runs began, where that is known.

@@ -150,6 +150,21 @@ impl Kept {
         }
     }
 
+    /// Returns how many of these probes it takes to find so many candidates; all where they find fewer.
+    pub(in crate::operator) fn probes_until(&self, hashes: &[u64], candidates: usize) -> usize {
+        if let KeptRows::Appended(appended) = &self.rows
+            && appended.table.alike_max() * hashes.len() < candidates
+        {
+            return hashes.len();
+        }
+        let mut found = 0;
+        let last = hashes.iter().position(|hash| {
+            self.find(*hash, |_| found += 1);
+            found >= candidates
+        });
+        last.map_or(hashes.len(), |last| last + 1)
+    }
+
     /// Notes that rows may get or lose partners.
     pub(in crate::operator) fn mark(&mut self, rows: &[Stored]) {
         match &mut self.rows {

@@ -61,6 +61,11 @@ impl Table {
         &self.hashes
     }
 
+    /// Returns a bound on the number of rows with one hash.
+    pub(super) fn alike_max(&self) -> usize {
+        self.len() - self.heads.len() + 1
+    }
+
     /// Returns the batch of a row and its place there.
     pub(in crate::operator) fn locate(&self, row: u32) -> (usize, usize) {
         let batch = self.starts.partition_point(|start| *start <= row) - 1;
@@ -164,9 +169,8 @@ impl Table {
         Ok(())
     }
 
-    /// Drops the batches that lie whole among the first `count` rows. Returns how many rows they had,
-    /// by which the numbers of the others fall.
-    pub(in crate::operator) fn drop_first(&mut self, count: usize) -> usize {
+    /// Drops the first `count` rows, by which the numbers of the others fall.
+    pub(in crate::operator) fn drop_first(&mut self, count: usize) {
         let ends = self.starts.iter().skip(1).map(|start| *start as usize).chain([self.len()]);
         let batches = ends.take(self.batches.len()).take_while(|end| *end <= count).count();
         let mut dropped = 0;
@@ -174,12 +178,16 @@ impl Table {
             self.batch_bytes -= held_bytes(&rows);
             dropped += rows.num_rows();
         }
+        if let Some(rows) = self.batches.first_mut() {
+            self.batch_bytes -= held_bytes(rows);
+            *rows = rows.slice(count - dropped, rows.num_rows() - (count - dropped));
+            self.batch_bytes += held_bytes(rows);
+        }
         self.starts.drain(..batches);
-        self.starts.iter_mut().for_each(|start| *start -= dropped as u32);
-        self.hashes.drain(..dropped);
+        self.starts.iter_mut().for_each(|start| *start = start.saturating_sub(count as u32));
+        self.hashes.drain(..count);
         self.heads.clear();
         self.previous.clear();
-        dropped
     }
 
     fn replace_last(&mut self, count: usize, rows: RecordBatch) {
@@ -294,20 +302,21 @@ mod tests {
     }
 
     #[test]
-    fn the_first_rows_are_dropped_by_batches_and_the_others_found_again() {
+    fn the_first_rows_are_dropped_and_the_others_found_again() {
         let mut table = Table::default();
         for round in 0..4_u64 {
             let hashes: Vec<u64> = (0..6000).map(|row| round * 10 + row % 3).collect();
             table.push(&numbers(0..6000), &hashes).unwrap();
         }
         table.prepare(100);
-        assert_eq!(table.drop_first(5999), 0);
-        assert_eq!(table.drop_first(13_000), 12_000);
+        table.drop_first(5999);
+        assert_eq!(table.locate(1), (1, 0));
+        table.drop_first(6001);
         assert!(found(&table, 11).is_empty());
         let expected: Vec<u32> = (0..2000).map(|row| row * 3 + 1).collect();
         assert_eq!(found(&table, 21), expected);
         assert_eq!(table.locate(6001), (1, 1));
-        assert_eq!(table.drop_first(12_000), 12_000);
+        table.drop_first(12_000);
         assert_eq!(table.batches().len(), 0);
         table.push(&numbers(0..1), &[21]).unwrap();
         assert_eq!(found(&table, 21), [0]);
