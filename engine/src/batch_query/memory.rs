@@ -44,9 +44,16 @@ impl BudgetPool {
         self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn resize(&self, reservation: &MemoryReservation, now: usize) -> crate::Result<()> {
+    /// Aggregates double their tables first and ask afterwards, so the room for that counts as held.
+    fn resize(
+        &self,
+        reservation: &MemoryReservation,
+        before: usize,
+        now: usize,
+    ) -> crate::Result<()> {
         let operator = operator_name(reservation.consumer().name());
-        self.memory.resize(operator, reservation.size(), now)
+        let times = if operator == "Aggregate" { 2 } else { 1 };
+        self.memory.resize(operator, times * before, times * now)
     }
 }
 
@@ -64,22 +71,20 @@ impl MemoryPool for BudgetPool {
     fn grow(&self, reservation: &MemoryReservation, additional: usize) {
         self.reserved_bytes.fetch_add(additional, Relaxed);
         // Whoever takes without asking is found out by the next who asks.
-        let _ = self.resize(reservation, reservation.size() + additional);
+        let _ = self.resize(reservation, reservation.size(), reservation.size() + additional);
     }
 
     fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
         self.reserved_bytes.fetch_sub(shrink, Relaxed);
-        let operator = operator_name(reservation.consumer().name());
         // What becomes less is never refused.
-        let _ = self.memory.resize(operator, shrink, 0);
+        let _ = self.resize(reservation, shrink, 0);
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
         let (before, now) = (reservation.size(), reservation.size() + additional);
-        if let Err(error) = self.resize(reservation, now) {
-            let operator = operator_name(reservation.consumer().name());
+        if let Err(error) = self.resize(reservation, before, now) {
             // It is counted although it is refused.
-            let _ = self.memory.resize(operator, now, before);
+            let _ = self.resize(reservation, now, before);
             if let crate::Error::Memory { operator, held_bytes, budget_bytes } = &error {
                 *self.refusal() = Some((operator.clone(), *held_bytes, *budget_bytes));
             }
