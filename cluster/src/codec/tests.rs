@@ -155,6 +155,7 @@ fn ordered() -> [OperatorNode; 3] {
         input: ChangelogMode::Retract,
         emit: Emit::Final,
         expects_one: false,
+        ttl: None,
     };
     let average = OverCall {
         function: WindowFunctionDefinition::AggregateUDF(max_udaf()),

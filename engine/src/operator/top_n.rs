@@ -62,6 +62,7 @@ impl TopN {
         let has_peers = spec.ranking != Ranking::RowNumber;
         let order = Order { keys: &spec.keys, by: &spec.order_by, has_peers };
         let emits = spec.emit != Emit::Final;
+        let context = &OperatorContext { state_ttl: context.ttl_of(spec.ttl), ..context.clone() };
         Ok(Self {
             groups: OrderedGroups::new(&order, &node.inputs[0], context, emits)?,
             drops_rest: spec.input == ChangelogMode::AppendOnly && !has_peers,

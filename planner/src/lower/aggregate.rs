@@ -205,7 +205,7 @@ impl Lowering<'_> {
         let weights = take_weights(&mut calls);
         let columns = keys.len() + calls.len();
         let emit = emission(keys.len(), calls.len(), &below.properties, self.results);
-        let ttl = StateTtl::of(below.plan);
+        let ttl = StateTtl::of(below.plan).or(self.longer_ttl);
         if !node.properties.bounded && ttl.or(self.settings.state_ttl).is_none() && !keys.is_empty()
         {
             let schema = input.schema(&self.flow)?;

@@ -233,7 +233,7 @@ impl Lowering<'_> {
             equal_nulls: join.null_equality == NullEquality::NullEqualsNull,
             filter,
             inputs,
-            ttl: known.map(|side| StateTtl::of(side.plan)),
+            ttl: known.map(|side| StateTtl::of(side.plan).or(self.longer_ttl)),
             horizon,
         };
         self.warn_of_state(&spec, known, &sides)?;

@@ -27,6 +27,7 @@ mod values;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use datafusion::common::{DFSchemaRef, internal_err};
 use datafusion::error::{DataFusionError, Result};
@@ -61,6 +62,8 @@ pub(crate) struct Lowering<'a> {
     results: Results,
     /// How many lookup joins' tables what is lowered is part of.
     lookups: usize,
+    /// What a hint above says, where that outlasts the job's time to live: who forgets a row cannot take it back there.
+    longer_ttl: Option<Duration>,
     share: Share,
     /// Whether all queries end.
     bounded: bool,
@@ -99,6 +102,7 @@ impl<'a> Lowering<'a> {
             settings,
             parallelism,
             results: Results::Changes,
+            longer_ttl: None,
             lookups: 0,
             share: Share::All,
             bounded: true,
@@ -202,10 +206,19 @@ impl<'a> Lowering<'a> {
         if let Some(session) = node_of::<SessionTable>(plan) {
             return self.session(session, node, input);
         }
+        if let Some(&StateTtl { ttl, .. }) = node_of(plan) {
+            let above = self.longer_ttl;
+            let others = above.or(self.settings.state_ttl).filter(|it| !it.is_zero());
+            if others.is_some_and(|others| ttl.is_zero() || ttl > others) {
+                self.longer_ttl = Some(ttl);
+            }
+            let lowered = self.lower(input);
+            self.longer_ttl = above;
+            return lowered;
+        }
         // A lookup join knows its table. A watermark above more than a table is there already.
-        let is_passed = node_of::<TemporalTable>(plan).is_some()
-            || node_of::<Watermark>(plan).is_some()
-            || node_of::<StateTtl>(plan).is_some();
+        let is_passed =
+            node_of::<TemporalTable>(plan).is_some() || node_of::<Watermark>(plan).is_some();
         if !is_passed {
             return internal_err!("an unknown node: {}", plan.display());
         }

@@ -35,6 +35,7 @@ impl Lowering<'_> {
             emit: if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
             window: top.window(&below.properties).map(|(key, after_ms, _)| (keys[key], after_ms)),
             expects_one: false,
+            ttl: self.longer_ttl,
         };
         self.warn_of_rows(&spec, node, &input)?;
         self.append_by_keys(

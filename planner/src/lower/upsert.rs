@@ -37,6 +37,7 @@ impl Lowering<'_> {
             emit: Emit::Changes,
             window: None,
             expects_one: true,
+            ttl: None,
         };
         let latest = self.append_by_keys(input, keys, OperatorSpec::TopN(spec), &[], Retract)?;
         self.laid_out(&latest, schema)

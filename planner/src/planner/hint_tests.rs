@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rainstorm_engine::graph::SinkTarget;
+use rainstorm_engine::graph::{OperatorSpec, SinkTarget};
 
 use super::tests::{check_errors, plan, planner};
 use super::*;
@@ -163,5 +163,25 @@ fn options_of_hints_are_checked_as_those_of_tables() {
         ),
     ] {
         check_errors(&mut session(), sql, &[expected]);
+    }
+}
+
+#[test]
+fn what_feeds_an_input_lives_no_shorter_than_its_hint_says() {
+    for (hint, expected) in [("1 h", Some(3600)), ("0 s", Some(0)), ("1 s", None)] {
+        let sql = format!(
+            "SET 'table.exec.state.ttl' = '1 min'; SET 'execution.runtime-mode' = 'streaming';
+            SELECT /*+ STATE_TTL('a' = '{hint}') */ * FROM numbers
+            JOIN (SELECT n, COUNT(*) FROM numbers GROUP BY n) AS a USING (n)"
+        );
+        let Some(Step::Job(job)) = plan(&mut session(), &sql).unwrap().pop() else {
+            panic!("no job")
+        };
+        let mut nodes = job.graph.stages.iter().flat_map(|stage| &stage.chain);
+        let seconds = nodes.find_map(|node| match &node.spec {
+            OperatorSpec::GroupAggregate(spec) => spec.ttl.map(|ttl| ttl.as_secs()),
+            _ => None,
+        });
+        assert_eq!(seconds, expected);
     }
 }

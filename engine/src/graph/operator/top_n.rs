@@ -1,5 +1,7 @@
 //! The first rows of each key.
 
+use std::time::Duration;
+
 use arrow::datatypes::SchemaRef;
 
 use crate::Result;
@@ -34,6 +36,8 @@ pub struct TopNSpec {
     pub window: Option<(usize, i64)>,
     /// Whether keys with several rows are counted: they are those of a table.
     pub expects_one: bool,
+    /// The time to live of its keys in place of the job's; zero is for ever.
+    pub ttl: Option<Duration>,
 }
 
 fields!(TopNSpec {
@@ -46,7 +50,8 @@ fields!(TopNSpec {
     input,
     emit,
     window,
-    expects_one
+    expects_one,
+    ttl
 });
 
 /// How rows are numbered within their key.

@@ -21,6 +21,7 @@ fn spec(input: ChangelogMode) -> TopNSpec {
         input,
         emit: Emit::Changes,
         expects_one: false,
+        ttl: None,
     }
 }
 
@@ -204,6 +205,7 @@ fn the_first_rows_of_a_window_come_once_when_it_is_over_and_cost_nothing_after()
         emit: Emit::Final,
         window: Some((0, -1)),
         expects_one: false,
+        ttl: None,
     };
     let mut test = Harness::new(OperatorSpec::TopN(spec), &["end:ts v:int"], "end:ts v:int");
     test.rows("+ 10 1\n+ 20 5\n+ 10 3");
