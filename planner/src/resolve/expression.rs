@@ -144,6 +144,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
             Expr::Function(function) => self.resolver.rewrite(function),
             other => rewrite_rounding(other)
                 .or_else(|| rewrite_quantified(other))
+                .or_else(|| tuples::rewrite_comparison(other))
                 .or_else(|| rewrite_literal(other))
                 .or_else(|| interval::multiply(other)),
         };

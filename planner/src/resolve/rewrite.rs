@@ -171,7 +171,7 @@ fn text(value: &str, span: Span) -> Expr {
     Expr::Value(ValueWithSpan { value, span })
 }
 
-fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
+pub(super) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
     let nested = |expr| Box::new(Expr::Nested(Box::new(expr)));
     let operation = Expr::BinaryOp { left: nested(left), op, right: nested(right) };
     Expr::Nested(Box::new(operation))

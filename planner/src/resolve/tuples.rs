@@ -1,15 +1,17 @@
-//! Several values where DataFusion takes one: `(a, b) IN (SELECT …)` and `COUNT(DISTINCT a, b)`.
+//! Several values where DataFusion takes one: comparisons of `(a, b)`, and `COUNT(DISTINCT a, b)`.
 
 use std::ops::ControlFlow;
 
 use datafusion::logical_expr::Volatility;
 use rainstorm_engine::function::Registry;
+use sqlparser::ast::BinaryOperator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
 use sqlparser::ast::{
-    DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Query,
-    Spanned, Visitor,
+    BinaryOperator, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArguments, Query, Spanned, Visitor,
 };
 
 use super::expression::plain_arguments;
+use super::rewrite::binary;
 use crate::error::{SqlError, unsupported};
 use crate::parse::snippet;
 use crate::visit::visit;
@@ -33,6 +35,64 @@ pub(super) fn is_in(
         "{not} CASE WHEN EXISTS ({any}) THEN TRUE WHEN EXISTS ({any} IS NULL) THEN NULL ELSE FALSE END"
     );
     Ok(snippet::expression(&text, values, Some(rows)))
+}
+
+/// Returns the values of `(a, b)` or `ROW(a, b)`.
+fn values_of(expr: &Expr) -> Option<Vec<Expr>> {
+    match expr {
+        Expr::Nested(inner) => values_of(inner),
+        Expr::Tuple(values) => Some(values.clone()),
+        Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("row") => {
+            plain_arguments(&call.args).filter(|all| all.len() > 1)
+        }
+        _ => None,
+    }
+}
+
+/// Compares rows that are written out value by value, so that a null makes unknown what depends on it.
+pub(super) fn rewrite_comparison(expr: &Expr) -> Option<Expr> {
+    match expr {
+        Expr::BinaryOp { left, op, right } => compared(left, op, right),
+        Expr::InList { expr, list, negated } => {
+            let (op, connective) = if *negated { (NotEq, And) } else { (Eq, Or) };
+            connected(
+                &connective,
+                list.iter().map(|row| compared(expr, &op, row)).collect::<Option<_>>()?,
+            )
+        }
+        _ => None,
+    }
+}
+
+fn compared(left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<Expr> {
+    let left = values_of(left)?;
+    let right = values_of(right).filter(|right| right.len() == left.len())?;
+    let at = |index: usize, op: &BinaryOperator| {
+        let (left, right) = (&left[index], &right[index]);
+        compared(left, op, right).unwrap_or_else(|| binary(left.clone(), op.clone(), right.clone()))
+    };
+    let all = || (0..left.len()).map(|index| at(index, op)).collect();
+    let strictly = match op {
+        Eq => return connected(&And, all()),
+        NotEq => return connected(&Or, all()),
+        Lt | LtEq => Lt,
+        Gt | GtEq => Gt,
+        _ => return None,
+    };
+    // The first pair decides that is not equal.
+    let last = left.len().checked_sub(1)?;
+    Some((0..last).rfold(at(last, op), |rest, index| {
+        binary(at(index, &strictly), Or, binary(at(index, &Eq), And, rest))
+    }))
+}
+
+/// Connects conditions as a tree that is no deeper than need be.
+fn connected(op: &BinaryOperator, mut all: Vec<Expr>) -> Option<Expr> {
+    if all.len() < 2 {
+        return all.pop();
+    }
+    let right = all.split_off(all.len() / 2);
+    Some(binary(connected(op, all)?, op.clone(), connected(op, right)?))
 }
 
 /// Makes one argument of those of a COUNT(DISTINCT …), which is null where any of them is.
