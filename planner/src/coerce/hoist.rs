@@ -20,7 +20,7 @@ use crate::walk::is_subquery;
 pub(super) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut found = false;
     plan.apply_expressions(|expr| {
-        found |= has_subquery(expr);
+        found |= has_subquery(expr) || is_drawn_key(&plan, expr);
         Ok(TreeNodeRecursion::Continue)
     })?;
     match plan {
@@ -44,6 +44,8 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Window(_) | LogicalPlan::Join(_));
     let mut inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
     let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
+    let mut drawn = plan.expressions();
+    drawn.retain(|expr| is_drawn_key(&plan, expr));
     let rewritten = plan.map_expressions(|expr| {
         let name = preserver.save(&expr);
         let rewritten = expr.rewrite_up(|mut part| {
@@ -54,7 +56,9 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             {
                 changed |= select(expr, &mut inputs)?;
             }
-            changed |= moves && is_subquery(&part) && select(&mut part, &mut inputs)?;
+            changed |= moves
+                && (is_subquery(&part) || drawn.contains(&part))
+                && select(&mut part, &mut inputs)?;
             Ok(Transformed::new_transformed(part, changed))
         })?;
         Ok(rewritten.update_data(|expr| name.restore(expr)))
@@ -101,6 +105,11 @@ fn columns_of(value: &Expr) -> Vec<Column> {
         _ => None,
     });
     outer.chain(value.column_refs()).cloned().collect()
+}
+
+/// Tells whether rows are sorted by chance alone: they might else be left without a column.
+fn is_drawn_key(plan: &LogicalPlan, expr: &Expr) -> bool {
+    matches!(plan, LogicalPlan::Sort(_)) && expr.is_volatile() && !expr.any_column_refs()
 }
 
 fn has_subquery(expr: &Expr) -> bool {

@@ -77,7 +77,10 @@ fn of_limit(limit: Limit, results: Results) -> Result<Transformed<LogicalPlan>> 
         LogicalPlan::Sort(sort) => (sort.input.as_ref(), sort.expr.clone()),
         input => (input, Vec::new()),
     };
-    if !needs_top_n(&order_by, input.schema(), &derive(input, results)?.properties) {
+    let known = derive(input, results)?.properties;
+    // An outer join takes rows back although final ones are wanted.
+    let stays_updated = results == Results::Final && known.changes == ChangelogMode::Retract;
+    if !stays_updated && !needs_top_n(&order_by, input.schema(), &known) {
         return Ok(Transformed::no(LogicalPlan::Limit(limit)));
     }
     let top = first_rows(input.clone(), order_by, offset, count)?;
