@@ -10,7 +10,7 @@ use rainstorm_engine::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::convert::SharedGraph;
-use super::rescale::Scale;
+use super::scale::Scale;
 use crate::codec::{self, decode_graph, encode_graph};
 use crate::job::{CheckpointStore, Head, json};
 use crate::node::Context;

@@ -13,7 +13,7 @@ use rainstorm_proto::worker as wire;
 use tokio::sync::{mpsc, watch};
 
 use super::convert::{self, SharedGraph};
-use super::rescale::Scalable;
+use super::scale::Scalable;
 use crate::job::{Failure, JobState, Message, WorkerId};
 use crate::logs::EVENTS;
 

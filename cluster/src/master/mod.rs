@@ -3,16 +3,17 @@
 //! Each part is given what it works with, and knows none that stands above it here:
 //!
 //! - `client`, `service`: what clients ask, and what workers tell
-//! - `submitted`: scripts that go on with the next master
-//! - `script`: runs the steps of a script, unless `admission` refuses it, and tells the client by `events`
+//! - `take_up`: goes on with the scripts of the last master
+//! - `script`: runs the steps of a script, unless `admission` refuses it
 //! - `batch`, `show_jobs`, `analyze`: steps that are answered without a job
 //! - `rescale`: gives running jobs another number of tasks
-//! - `plan_script`: plans in the `sessions`, on the threads of `planning`
 //! - `admin`: which nodes people have drained, or have under maintenance
 //! - `driver`, `lane`: perform what a [`JobManager`](crate::job::JobManager) wants done
 //! - `job`, `jobs`, `past_jobs`, `attempts`: which jobs there are and how they are doing, and which there were
+//! - `submitted`, `scale`: what was asked for
+//! - `plan_script`: plans in the `sessions`, on the threads of `planning`
 //! - `workers`, `absence`: where workers are, and which of them a job has lost
-//! - `convert`: to and from the wire
+//! - `events`, `convert`: to and from the wire
 
 mod absence;
 mod admin;
@@ -34,11 +35,13 @@ mod plan_script;
 mod planning;
 mod rescale;
 mod run_record;
+mod scale;
 mod script;
 mod service;
 mod sessions;
 mod show_jobs;
 mod submitted;
+mod take_up;
 #[cfg(test)]
 mod testbed;
 mod workers;
@@ -123,7 +126,7 @@ impl Master {
 
     /// Goes on with the scripts that were submitted to the last master and had not ended with it.
     pub fn take_up_submitted(&self) {
-        let take_up = submitted::take_up(Arc::clone(&self.scripts));
+        let take_up = take_up::take_up(Arc::clone(&self.scripts));
         tokio::spawn(self.leads.clone().run_until_cancelled_owned(take_up));
     }
 

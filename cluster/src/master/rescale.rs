@@ -7,15 +7,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rainstorm_engine::ErrorKind;
-use rainstorm_engine::graph::JobGraph;
 use rainstorm_engine::time::ClockRef;
-use serde::{Deserialize, Serialize};
 
 use super::events::Stop;
 use super::job::Job;
 use super::jobs::Jobs;
-use super::plan_script::Again;
 use super::plan_script::ScriptPlanner;
+use super::scale::{Scalable, Scale, widths};
 use super::workers::Workers;
 use crate::job::{Failure, JobState, Message, PlannedGraph};
 
@@ -27,41 +25,6 @@ const STABLE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(30);
 /// How long somebody who asks for a change waits for it.
 const PATIENCE: Duration = Duration::from_secs(30);
-
-/// One of a script's jobs, as it can be planned for other numbers of tasks.
-#[derive(Debug, Clone)]
-pub(super) struct Scalable {
-    pub(super) again: Arc<Again>,
-    pub(super) number: usize,
-    /// What runs, or is about to.
-    pub(super) graph: Arc<JobGraph>,
-    pub(super) scale: Scale,
-}
-
-/// What the number of a job's tasks follows from.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Scale {
-    /// The parallelism that somebody has asked for.
-    asked: Option<usize>,
-    /// The number of slots when it was planned last.
-    slots: usize,
-}
-
-impl Scale {
-    /// Returns that of a job as its script has planned it.
-    pub(super) fn planned(again: &Again, graph: &JobGraph) -> Self {
-        Self { asked: widths(graph).max().filter(|_| !again.by_slots), slots: again.slots }
-    }
-
-    /// Returns the parallelism that fits the slots.
-    fn parallelism(self) -> usize {
-        self.asked.map_or(self.slots, |asked| asked.min(self.slots))
-    }
-}
-
-fn widths(graph: &JobGraph) -> impl Iterator<Item = usize> {
-    graph.stages.iter().map(|stage| stage.parallelism)
-}
 
 /// Plans running jobs anew. Cheap to clone.
 #[derive(Clone)]

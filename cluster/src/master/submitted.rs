@@ -7,12 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use futures::TryStreamExt as _;
-use futures::future::join_all;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message as _;
@@ -20,17 +18,10 @@ use rainstorm_engine::{Error, ErrorKind, Result};
 use rainstorm_proto::client::{ExecuteRequest, Restore};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 
 use super::run_record::RunRecord;
-use super::script::Scripts;
 use crate::job::{CheckpointStore, Head, json};
 use crate::node::Context;
-
-/// How long a master waits for the nodes that hold what a script goes on from. One that has just started knows none.
-const FILES_TIMEOUT: Duration = Duration::from_mins(10);
-/// Time between two tries meanwhile.
-const FILES_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A script that runs without a client.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -114,25 +105,6 @@ pub(super) async fn forget(store: &Arc<dyn ObjectStore>, name: &str) {
     }
 }
 
-/// Starts the scripts again that ran without a client when the last master ended.
-pub(super) async fn take_up(scripts: Arc<Scripts>) {
-    let names = match names(&scripts.node.files).await {
-        Ok(names) => names,
-        Err(error) => return tracing::error!(%error, "submitted scripts are not started again"),
-    };
-    let scripts = &scripts;
-    let of_script = |name: String| async move {
-        match go_on(scripts, &name).await {
-            Ok(()) => tracing::info!(job_id = name, "a submitted script goes on"),
-            Err(error) => {
-                tracing::error!(job_id = name, %error, "a submitted script does not go on");
-                scripts.jobs.set_aside(&name, &error.to_string());
-            }
-        }
-    };
-    join_all(names.into_iter().map(of_script)).await;
-}
-
 /// Returns the names under which scripts are kept.
 pub(super) async fn names(store: &Arc<dyn ObjectStore>) -> Result<Vec<String>> {
     let failed = |error| Error::storage("list submitted scripts", error);
@@ -147,35 +119,9 @@ pub(super) async fn names(store: &Arc<dyn ObjectStore>) -> Result<Vec<String>> {
 }
 
 /// Returns the id of a submission and the request by which it goes on; `None` where it has ended by now.
-async fn read(node: &Context, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
+pub(super) async fn read(node: &Context, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
     let found = json::read::<Submitted>(&*node.files, &path(name)).await?;
     let Some((submitted, _)) = found else { return Ok(None) };
     let request = submitted.request_to_go_on(node, name).await?;
     Ok(Some((submitted.id, request)))
-}
-
-async fn go_on(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
-    let clock = &scripts.node.clock;
-    let deadline = clock.instant() + FILES_TIMEOUT;
-    let found = loop {
-        match read(&scripts.node, name).await {
-            Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
-                tracing::info!(job_id = name, %error, "a submitted script waits for its files");
-                clock.sleep(FILES_INTERVAL).await;
-            }
-            found => break found?,
-        }
-    };
-    let Some((id, request)) = found else { return Ok(()) };
-    // Whoever looks after the script reads what becomes of it in the list of jobs.
-    let (events, mut unread) = mpsc::channel(1);
-    tokio::spawn(Arc::clone(scripts).execute(request, Some(id), events));
-    while let Some(event) = unread.recv().await {
-        if let Ok(event) = event
-            && let Some(rainstorm_proto::client::execute_event::Event::Failed(failed)) = event.event
-        {
-            return Err(Error::Invalid(failed.message));
-        }
-    }
-    Ok(())
 }

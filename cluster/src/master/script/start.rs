@@ -15,7 +15,7 @@ use crate::master::driver::JobRun;
 use crate::master::events::Stop;
 use crate::master::job::Job;
 use crate::master::job_names;
-use crate::master::rescale::{Scalable, Scale};
+use crate::master::scale::{Scalable, Scale};
 
 impl ScriptRun {
     /// Starts it as it is planned, or as the last master had it running.
