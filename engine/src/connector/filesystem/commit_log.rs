@@ -356,21 +356,15 @@ async fn read(place: &Place, file: Numbers) -> Result<Option<Vec<(u64, Commit)>>
     commits.ok_or_else(damaged).map(Some)
 }
 
-/// Tells whether a commit that was just published got a number that had been given before: while this
-/// process slept, the commit that has it was packed, and its file deleted. The new one is taken back.
+/// Tells whether a pack has the number of a commit that was just published, and deletes that one's file if so. Either
+/// others have packed it at once, or the number was given, packed and freed while this process slept: the pack says which.
 async fn was_packed(place: &Place, number: u64) -> Result<bool> {
     let packs = Numbers::packs_of(number).map(|pack| path_of(place, pack)).collect::<Vec<_>>();
     let packs = futures::future::try_join_all(packs.iter().map(|pack| place.head(pack))).await?;
-    let Some(packed) = packs.into_iter().flatten().map(|pack| pack.last_modified).min() else {
-        return Ok(false);
-    };
-    let path = path_of(place, Numbers::one(number));
-    let published = place.head(&path).await?.map(|commit| commit.last_modified);
-    if published.is_none_or(|published| published <= packed) {
-        // Others have gone on from it, and packed it.
+    if packs.iter().all(Option::is_none) {
         return Ok(false);
     }
-    place.delete(vec![path]).await?;
+    place.delete(vec![path_of(place, Numbers::one(number))]).await?;
     Ok(true)
 }
 
