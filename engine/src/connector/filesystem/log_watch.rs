@@ -23,6 +23,8 @@ use crate::hash::hash_bytes;
 use crate::time::Instant;
 use crate::{Error, Result};
 
+mod copies;
+
 /// How much of what was appended is looked at for the end of a line.
 const LOOK_BYTES: u64 = 64 << 10;
 /// How long a log that was rotated away stays as it is before its last line is taken without an end: whoever
@@ -33,7 +35,8 @@ const CLOSED_AFTER: Duration = Duration::from_secs(5);
 ///
 /// A file is known by its identity, so that a log which is renamed is read to its end under its new
 /// name, and the one that takes its place from its beginning. One that has become shorter begins
-/// anew. What was read of a file must not change otherwise.
+/// anew, and what was not read of it comes from its copy, if it has one. What was read of a file must not change
+/// otherwise.
 pub(super) struct LogWatch {
     place: Place,
     pace: Pace,
@@ -71,7 +74,7 @@ enum Seen {
     Lines,
     /// It is not what was read.
     Changed,
-    /// It has gone since it was found: looking again will tell where to.
+    /// It has gone or changed since it was found: looking again will tell.
     Gone,
 }
 
@@ -168,7 +171,10 @@ impl LogWatch {
             }
             if log.position.byte > file.size {
                 let file = self.place.display(&file.location);
-                tracing::info!(file, "a file has become shorter: it is read from its beginning");
+                tracing::warn!(
+                    file,
+                    "a file has become shorter: lines that were not read are gone"
+                );
             } else {
                 match self.look_into(&file, &log.position).await? {
                     Seen::Gone => return Ok(None),
@@ -197,6 +203,9 @@ impl LogWatch {
 
     /// Looks whether a file is still what was read of it, and whether a line has come.
     async fn look_into(&self, file: &ObjectMeta, position: &Position) -> Result<Seen> {
+        if file.size < position.byte {
+            return Ok(Seen::Changed);
+        }
         let tail = position.log.as_ref().and_then(|log| log.tail);
         let tail_bytes = tail.map_or(0, |tail| tail.bytes as u64);
         let end = file.size.min(position.byte + LOOK_BYTES);
@@ -205,10 +214,15 @@ impl LogWatch {
             return Ok(Seen::NoLine);
         }
         let identity = self.place.identity_of(file);
-        let text = self.place.read(&mut file.clone(), &identity, range).await?;
+        let mut now = file.clone();
+        let text = match self.place.read(&mut now, &identity, range).await {
+            // It may have been emptied just now.
+            Err(_) if self.place.head(&file.location).await?.as_ref() != Some(file) => None,
+            text => text?,
+        };
         let Some(text) = text else { return Ok(Seen::Gone) };
         if tail.is_some_and(|tail| !tail.begins(&text)) {
-            return Ok(Seen::Changed);
+            return Ok(if now.e_tag == file.e_tag { Seen::Changed } else { Seen::Gone });
         }
         let new = text.get(tail_bytes as usize..).unwrap_or_default();
         let has_line = memchr(b'\n', new).is_some() || new.len() as u64 == LOOK_BYTES;
@@ -217,23 +231,29 @@ impl LogWatch {
 
     /// Goes on with the file that has taken a log's place, where it begins with what was read: some
     /// editors write files anew.
-    async fn take_over(&self, identity: &str, mut log: Log, file: &ObjectMeta) -> Result<()> {
+    async fn take_over(&self, identity: &str, log: Log, file: &ObjectMeta) -> Result<()> {
         let new = self.place.identity_of(file);
-        let is_longer = log.position.byte <= file.size && !self.lock().logs.contains_key(&new);
+        let is_known = self.lock().logs.contains_key(&new);
         let seen =
-            if is_longer { self.look_into(file, &log.position).await? } else { Seen::Changed };
+            if is_known { Seen::Changed } else { self.look_into(file, &log.position).await? };
         match seen {
             Seen::Changed => return Err(self.replaced(&file.location)),
             Seen::Gone => return Ok(()),
             Seen::NoLine | Seen::Lines => {}
         }
+        self.move_log(identity, log, file);
+        Ok(())
+    }
+
+    /// Has a log go on in another file.
+    fn move_log(&self, identity: &str, mut log: Log, file: &ObjectMeta) {
+        let new = self.place.identity_of(file);
         if let Some(log) = &mut log.position.log {
             log.identity.clone_from(&new);
         }
         let logs = &mut self.lock().logs;
         logs.remove(identity);
-        logs.insert(new, Log { version: None, ..log });
-        Ok(())
+        logs.insert(new, Log::at(file.location.to_string(), log.position));
     }
 
     fn check_new(&self, file: &ObjectMeta) -> Result<()> {
@@ -275,7 +295,7 @@ impl LogWatch {
         let logs: Vec<_> = self.lock().logs.iter().filter_map(unseen).collect();
         let mut found = Vec::new();
         for (identity, log) in logs {
-            let path = Path::from(log.path.as_str());
+            let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
             if let Some(file) = self.place.find(&path, &identity).await? {
                 let appended = self.appended(file.clone()).await?;
                 found.extend(appended.or_else(|| self.last_line(&identity, &file)));
@@ -292,13 +312,17 @@ impl LogWatch {
 #[async_trait]
 impl Watch for LogWatch {
     async fn look(&self) -> Result<Vec<Split>> {
-        self.pace.next().await;
+        let now = self.pace.next().await;
         let mut commits = std::mem::take(&mut self.lock().commits);
         let files = self.place.files_so_far(&mut commits).await;
         self.lock().commits = commits;
         let mut files = files?;
         files.retain(|file| self.is_own(&self.place.identity_of(file)));
         sort_by_time(&mut files);
+        for file in &files {
+            self.follow_copy(file).await?;
+        }
+        files.retain(|file| !self.may_be_copy(file, now));
         let seen = files.iter().map(|file| self.place.identity_of(file)).collect();
         let mut found = self.appended_elsewhere(&seen).await?;
         for file in files {

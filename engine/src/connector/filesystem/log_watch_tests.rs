@@ -242,3 +242,41 @@ async fn the_last_line_of_a_rotated_log_needs_no_end() {
     }
     assert_eq!(log.rows, ["one", "two", "last"]);
 }
+
+#[tokio::test]
+async fn a_log_that_is_copied_and_emptied_has_each_line_once() {
+    for path in ["file:///t/a.log", "file:///t"] {
+        for first in ["3", "longer than what was read"] {
+            let mut followed = Followed::new(path);
+            followed.append("one\n");
+            followed.read().await.unwrap();
+            followed.append("two\n");
+            std::fs::copy(followed.log("a.log"), followed.log("a.log.1")).unwrap();
+            std::fs::write(followed.log("a.log"), format!("{first}\n")).unwrap();
+            for _ in 0..2 {
+                followed.restore();
+                followed.read().await.unwrap();
+            }
+            followed.rows.sort();
+            assert_eq!(followed.rows, [first, "one", "two"], "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_copy_waits_for_its_log_to_be_emptied() {
+    let mut followed = Followed::new("file:///t");
+    followed.append("one\n");
+    followed.read().await.unwrap();
+    std::fs::copy(followed.log("a.log"), followed.log("a.log-2024-01-31")).unwrap();
+    File::open(followed.log("a.log-2024-01-31"))
+        .unwrap()
+        .set_modified(std::time::UNIX_EPOCH)
+        .unwrap();
+    followed.read().await.unwrap();
+    std::fs::write(followed.log("a.log"), "2\n").unwrap();
+    for _ in 0..8 {
+        followed.read().await.unwrap();
+    }
+    assert_eq!(followed.rows, ["one", "2"]);
+}

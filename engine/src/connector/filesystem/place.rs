@@ -228,6 +228,11 @@ impl Place {
         if let Some(file) = self.head(path).await?.filter(is_it) {
             return Ok(Some(file));
         }
+        Ok(self.beside(path).await?.into_iter().find(is_it))
+    }
+
+    /// Lists the files of the directory that a file is in.
+    pub(super) async fn beside(&self, path: &Path) -> Result<Vec<ObjectMeta>> {
         let mut names: Vec<_> = path.parts().collect();
         names.pop();
         let directory = Path::from_iter(names);
@@ -235,7 +240,7 @@ impl Place {
         let beside = beside.map_err(|error| {
             Error::storage(format!("list '{}'", self.display(&directory)), error)
         })?;
-        Ok(beside.objects.into_iter().find(is_it))
+        Ok(beside.objects)
     }
 
     /// Reads a part of the file that has this identity, also where it has been renamed since it was

@@ -126,7 +126,9 @@ impl Source for FilesystemSource {
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
         if self.options.monitor.is_some() {
-            return Ok(watch::unknown(self.has_watermark));
+            // A log may go on in a file of another identity, which would be in another worker's share.
+            let rotates = self.options.follow && !self.place()?.is_remote();
+            return Ok(watch::unknown(self.has_watermark || rotates));
         }
         if self.input.is_some() {
             let position = Position::default().print();

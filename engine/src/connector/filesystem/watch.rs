@@ -47,10 +47,10 @@ impl Share {
     }
 }
 
-/// Returns the splits that stand for a table of which no file is known. With a watermark there is one:
+/// Returns the splits that stand for a table of which no file is known. With a watermark it has to be one:
 /// several workers would not find files at the same moment, and make each other's rows late.
-pub(super) fn unknown(has_watermark: bool) -> Vec<Split> {
-    let of = if has_watermark { 1 } else { Share::MANY };
+pub(super) fn unknown(is_one: bool) -> Vec<Split> {
+    let of = if is_one { 1 } else { Share::MANY };
     (0..of).map(|number| Share { number, of }.split(String::new())).collect()
 }
 
