@@ -100,7 +100,9 @@ pub(crate) async fn savepoint(
 ) -> Result<Manifest> {
     let failed = |reason| Error::Restore { what: format!("savepoint {path}"), reason };
     if let Some(table) = overwritten(graph).next() {
-        return Err(failed(format!("INSERT OVERWRITE of '{table}' goes on from its own only")));
+        return Err(failed(format!(
+            "INSERT OVERWRITE of '{table}' goes on only under its name, by --restore with the savepoint's number"
+        )));
     }
     let at = Path::from(path);
     let found = json::read::<Manifest>(store, &at).await?;
