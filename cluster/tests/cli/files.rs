@@ -177,3 +177,14 @@ async fn what_is_appended_is_shown_by_tail_as_it_comes() {
     run(here, &["fs", "put", "lines", "/log"]).await;
     assert_eq!(next().await, "anew");
 }
+
+#[tokio::test]
+async fn names_stay_as_they_are() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    std::fs::create_dir(here.join("ä")).unwrap();
+    std::fs::write(here.join("ä/ü #%41~"), "hi").unwrap();
+    run(here, &["fs", "put", "-r", "ä", "/in/"]).await;
+    run(here, &["fs", "cp", "/in/ä/ü #%41~", "/out/"]).await;
+    assert_eq!(run(here, &["fs", "cat", "/out/ü #%41~"]).await.stdout, "hi");
+}

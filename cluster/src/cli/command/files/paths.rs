@@ -14,6 +14,11 @@ pub(super) fn parse(path: &str) -> Result<Path> {
     Path::parse(inner(path)).map_err(|error| CliError::failed(format!("path '{path}'"), &error))
 }
 
+/// Appends a name as it is; [`Path::join`] would encode `ü`, `#` and `%`.
+pub(super) fn child(path: &Path, name: &str) -> Result<Path> {
+    parse(&format!("/{path}/{name}"))
+}
+
 fn inner(path: &str) -> &str {
     path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/')
 }

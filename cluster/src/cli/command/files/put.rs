@@ -9,7 +9,7 @@ use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOpt
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::each;
-use super::paths::{check_place, is_directory, parse};
+use super::paths::{check_place, child, is_directory, parse};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
 use crate::fs::UPLOADS;
@@ -44,7 +44,7 @@ pub(super) async fn put(
         let whole = local.canonicalize().unwrap_or_default();
         let target = match local.file_name().or(whole.file_name()) {
             _ if !into => path.clone(),
-            Some(name) if !stdin => path.clone().join(name.to_string_lossy().as_ref()),
+            Some(name) if !stdin => child(&path, &name.to_string_lossy())?,
             _ => {
                 let what = if stdin { "standard input" } else { "that" };
                 let text =
@@ -64,8 +64,8 @@ pub(super) async fn put(
         }
         let files = files_under(local)?;
         each(&files, async |below| {
-            let parts = below.iter().map(|part| part.to_string_lossy());
-            let target = parts.fold(target.clone(), |path, part| path.join(part.as_ref()));
+            let mut parts = below.iter().map(|part| part.to_string_lossy());
+            let target = parts.try_fold(target.clone(), |path, part| child(&path, &part))?;
             put_file(store, &local.join(below), &target, how).await
         })
         .await

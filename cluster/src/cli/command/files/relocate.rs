@@ -5,7 +5,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::each;
-use super::paths::{Entry, check_place, entry, is_directory, parse};
+use super::paths::{Entry, check_place, child, entry, is_directory, parse};
 use super::remove::check_not_needed;
 use crate::cli::error::{CliError, Result};
 
@@ -30,7 +30,7 @@ pub(super) async fn relocate(
     let into = paths.len() > 1 || text.ends_with('/') || is_directory(store, &target).await?;
     each(paths, async |path| {
         let target = match path.filename() {
-            Some(name) if into => target.clone().join(name),
+            Some(name) if into => child(&target, name)?,
             _ => target.clone(),
         };
         if target.prefix_matches(path) {
