@@ -16,7 +16,7 @@ use super::{Compression, Compressor, CsvStyle, Format};
 use crate::{Error, Result};
 
 /// Rows of a row group: what is encoded in memory before it is written.
-const GROUP_ROWS: usize = 128 << 10;
+const GROUP_ROWS: usize = 96 << 10;
 /// Bytes of a row group, where its rows are wide.
 const GROUP_BYTES: usize = 32 << 20;
 /// What is kept for the footer of each column of each row group, in bytes: statistics and indexes.
