@@ -112,12 +112,12 @@ impl JobRunner {
     ) {
         let adoptable = run.config.adoptable;
         tokio::select! {
-                biased;
-                // Without a word to workers or store.
-                () = self.jobs.resigned(), if adoptable => {
-                    job.enter(JobState::Cancelled, None, self.node.clock.now_ms());
-                }
-                () = drive_to_end(self.clone(), Arc::clone(&job), run, messages) => {}
+            biased;
+            // Without a word to workers or store.
+            () = self.jobs.resigned(), if adoptable => {
+                job.enter(JobState::Cancelled, None, self.node.clock.now_ms());
+            }
+            () = drive_to_end(self.clone(), Arc::clone(&job), run, messages) => {}
         }
     }
 }
@@ -141,7 +141,6 @@ async fn drive_to_end(
         run,
         store,
         held: None,
-
         savepoint: None,
         lanes: BTreeMap::new(),
         losses: BTreeMap::new(),
@@ -412,8 +411,8 @@ impl Driver {
 async fn keep_later(runner: JobRunner, job: Arc<Job>) {
     loop {
         tokio::select! {
-        () = runner.jobs.resigned() => return,
-        () = runner.node.clock.sleep(KEEP_INTERVAL) => {}
+            () = runner.jobs.resigned() => return,
+            () = runner.node.clock.sleep(KEEP_INTERVAL) => {}
         }
         let is_newest = runner.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
         if !is_newest || past_jobs::keep(&*runner.node.files, &job.describe()).await.is_ok() {

@@ -357,7 +357,8 @@ async fn read(place: &Place, file: Numbers) -> Result<Option<Vec<(u64, Commit)>>
 }
 
 /// Tells whether a pack has the number of a commit that was just published, and deletes that one's file if so. Either
-/// others have packed it at once, or the number was given, packed and freed while this process slept: the pack says which.
+/// others have packed it at once, or the number was given, packed and freed while this process slept: the pack
+/// says which.
 async fn was_packed(place: &Place, number: u64) -> Result<bool> {
     let packs = Numbers::packs_of(number).map(|pack| path_of(place, pack)).collect::<Vec<_>>();
     let packs = futures::future::try_join_all(packs.iter().map(|pack| place.head(pack))).await?;
