@@ -1,6 +1,7 @@
 //! The session of each row, as columns.
 
 mod held_rows;
+mod keys;
 
 use std::collections::VecDeque;
 
@@ -9,13 +10,13 @@ use arrow::compute::interleave_record_batch;
 use arrow::datatypes::SchemaRef;
 
 use self::held_rows::{HeldRows, RowPlace};
+use self::keys::SessionKeys;
 use super::passed::Passed;
 use super::window::{Span, milliseconds, window_columns};
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{OperatorNode, SessionAssignSpec};
 use crate::hash::hash_columns;
-use crate::state::group_table::GroupTable;
 use crate::state::pages::Pages;
 use crate::state::timers::Timers;
 use crate::state::{Counts, StateReader, StateWriter};
@@ -29,15 +30,13 @@ const NONE: u32 = u32::MAX;
 /// its start and end.
 ///
 /// A row joins the open sessions of its key that begin or end within the gap, and puts them together. It
-/// is late only where there is none and its own would be over already. That is once the watermark has
-/// reached its end, and not a millisecond before as with other windows: a row that comes at the end of a
-/// session belongs to it.
+/// is late where it would join one that has fired, or where there is none and its own would be over already.
+/// That is once the watermark has reached its end, and not a millisecond before as with other windows: a row
+/// that comes at the end of a session belongs to it.
 pub(super) struct SessionAssign {
     spec: SessionAssignSpec,
     output: SchemaRef,
-    table: GroupTable,
-    /// For each key its first open session.
-    first: Pages<u32>,
+    keys: SessionKeys,
     sessions: Pages<Session>,
     free: Vec<u32>,
     /// When to look at sessions, each of which is there once: it may have become longer by then.
@@ -81,8 +80,7 @@ impl SessionAssign {
         Ok(Self {
             spec: spec.clone(),
             output: node.output.clone(),
-            table: GroupTable::new(&keys)?,
-            first: Pages::default(),
+            keys: SessionKeys::new(&keys, spec.gap_ms)?,
             sessions: Pages::default(),
             free: Vec::new(),
             due: Timers::default(),
@@ -100,10 +98,9 @@ impl SessionAssign {
         let times = milliseconds(rows.column(self.spec.time))?;
         let keys: Vec<ArrayRef> =
             self.spec.keys.iter().map(|key| rows.column(*key).clone()).collect();
-        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        let mut hashes = Vec::new();
         hash_columns(&keys, &mut hashes)?;
-        self.table.intern(rows.num_rows(), &keys, &hashes, &mut ids)?;
-        self.first.grow(self.table.id_bound(), || NONE);
+        let ids = self.keys.intern(rows.num_rows(), &keys, &hashes)?;
         let batch = self.rows.push(rows);
         for (row, id) in ids.iter().enumerate() {
             if times.is_null(row) {
@@ -115,16 +112,14 @@ impl SessionAssign {
             let passed = self.passed.for_hash(hashes.get(row).copied().unwrap_or(0));
             let is_over = !is_restored && window.end <= passed;
             let place = RowPlace { batch, row: row as u32 };
-            if self.join_session(*id, window, place, is_over) {
+            if !self.keys.has_fired(*id, start) && self.join_session(*id, window, place, is_over) {
                 self.rows.hold(place);
             } else {
                 self.late_rows += 1;
             }
         }
         self.rows.seal(batch);
-        for id in ids {
-            self.free_group(id);
-        }
+        self.keys.free_unused(&ids);
         Ok(())
     }
 
@@ -132,7 +127,7 @@ impl SessionAssign {
     /// over. Returns whether it has found its place.
     fn join_session(&mut self, group: u32, window: Span, place: RowPlace, is_over: bool) -> bool {
         let mut joined = NONE;
-        let (mut before, mut at) = (NONE, self.first[group as usize]);
+        let (mut before, mut at) = (NONE, self.keys.first[group as usize]);
         while at != NONE {
             let session = self.sessions[at as usize];
             let touches = session.window.start <= window.end && window.start <= session.window.end;
@@ -164,7 +159,7 @@ impl SessionAssign {
     }
 
     fn open(&mut self, group: u32, window: Span, place: RowPlace) {
-        let next = self.first[group as usize];
+        let next = self.keys.first[group as usize];
         let session = Session { group, window, rows: (place, place), next, is_gone: false };
         let number = self.free.pop().unwrap_or(self.sessions.len() as u32);
         if number as usize == self.sessions.len() {
@@ -172,22 +167,16 @@ impl SessionAssign {
         } else {
             self.sessions[number as usize] = session;
         }
-        self.first[group as usize] = number;
+        self.keys.first[group as usize] = number;
         self.due.set(window.end, number);
     }
 
     /// Takes the session between two others out of a key's.
     fn unlink(&mut self, group: u32, before: u32, next: u32) {
         if before == NONE {
-            self.first[group as usize] = next;
+            self.keys.first[group as usize] = next;
         } else {
             self.sessions[before as usize].next = next;
-        }
-    }
-
-    fn free_group(&mut self, group: u32) {
-        if self.first[group as usize] == NONE {
-            self.table.free(group);
         }
     }
 
@@ -204,13 +193,14 @@ impl SessionAssign {
                 continue;
             }
             self.closed.push_back((session.window, session.rows.0));
-            let (mut before, mut at) = (NONE, self.first[session.group as usize]);
+            let (mut before, mut at) = (NONE, self.keys.first[session.group as usize]);
             while at != number {
                 (before, at) = (at, self.sessions[at as usize].next);
             }
             self.unlink(session.group, before, session.next);
-            self.free_group(session.group);
+            self.keys.fire(session.group, session.window.end);
         }
+        self.keys.forget(passed);
     }
 
     fn emit(&mut self, places: &[RowPlace], windows: &[Span], out: &mut Output) -> Result<()> {
@@ -301,11 +291,13 @@ impl Operator for SessionAssign {
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         self.rows.write(self.key_group_count, writer)?;
+        self.keys.write(self.key_group_count, writer)?;
         self.passed.write(writer)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.passed.restore(state)?;
+        self.keys.restore(state)?;
         for rows in self.rows.read(state)? {
             self.add(&rows, true)?;
         }
@@ -313,8 +305,7 @@ impl Operator for SessionAssign {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.table.memory_bytes()
-            + self.first.memory_bytes()
+        self.keys.memory_bytes()
             + self.sessions.memory_bytes()
             + self.due.memory_bytes()
             + self.rows.memory_bytes()

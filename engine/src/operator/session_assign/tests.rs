@@ -54,6 +54,29 @@ fn a_row_is_late_only_if_its_session_is_over() {
 }
 
 #[test]
+fn a_row_is_late_whose_session_has_fired_although_its_own_would_be_open() {
+    for (keys, restores) in [(vec![0], false), (vec![0], true), (vec![], true)] {
+        let mut test = sessions(keys);
+        test.rows("+ 1 100 0");
+        test.watermark(112);
+        test.expect("+ 1 100 0 100 110 109");
+        if restores {
+            let state = test.snapshot();
+            test = test.restored(&state, 0, 1);
+        }
+        test.rows("+ 1 105 1\n + 1 110 2\n + 1 111 3\n + 1 120 4");
+        // It would put the open session together with the one that has fired.
+        test.watermark(125);
+        test.rows("+ 1 108 5");
+        test.watermark(130);
+        test.expect("+ 1 111 3 111 130 129\n + 1 120 4 111 130 129");
+        assert_eq!(test.operator().counts().late_rows, 3);
+        test.watermark(140);
+        assert!(test.snapshot().iter().all(|table| table.name == "passed"));
+    }
+}
+
+#[test]
 fn open_sessions_go_on_after_a_restore_at_another_parallelism() {
     let mut test = sessions(vec![0]);
     let keys = [own_key(0, 2), own_key(1, 2)];
@@ -79,7 +102,7 @@ fn a_row_is_written_once_however_long_it_waits() {
     test.rows("+ 1 100 0\n + 2 50 1\n + 1 101 2");
     assert_eq!(test.delta_rows(), 3);
     test.rows("+ 3 55 3\n + 1 102 4");
-    test.watermark(70);
+    test.watermark(75);
     assert_eq!(test.delta_rows(), 1);
     assert_eq!(test.delta_rows(), 0);
 }

@@ -1,0 +1,122 @@
+//! The keys that have sessions, or have had one lately.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array};
+use arrow::datatypes::FieldRef;
+
+use super::NONE;
+use crate::Result;
+use crate::hash::hash_columns;
+use crate::operator::partial_groups::part;
+use crate::operator::window_slices::numbers;
+use crate::state::group_table::GroupTable;
+use crate::state::keyed_table::KeyedTable;
+use crate::state::pages::Pages;
+use crate::state::timers::Timers;
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
+
+const NAME: &str = "fired";
+const VERSION: u16 = 1;
+
+/// Knows of each key its open sessions, and where the last one ended that has fired. A key is forgotten once it has
+/// none open and the watermark is a gap beyond that end: the session of a row from before would be over anyway.
+pub(super) struct SessionKeys {
+    table: KeyedTable,
+    gap_ms: i64,
+    /// The first open session of each key.
+    pub(super) first: Pages<u32>,
+    fired: Pages<Option<TimestampMs>>,
+    /// When keys may be forgotten.
+    due: Timers,
+}
+
+impl SessionKeys {
+    pub(super) fn new(keys: &[FieldRef], gap_ms: i64) -> Result<Self> {
+        let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
+        let (first, fired, due) = Default::default();
+        Ok(Self { table, gap_ms, first, fired, due })
+    }
+
+    /// Returns the ids of the keys of rows.
+    pub(super) fn intern(
+        &mut self,
+        rows: usize,
+        keys: &[ArrayRef],
+        hashes: &[u64],
+    ) -> Result<Vec<u32>> {
+        let mut ids = Vec::new();
+        self.table.intern(rows, keys, hashes, &mut ids)?;
+        self.first.grow(self.table.id_bound(), || NONE);
+        self.fired.grow(self.table.id_bound(), || None);
+        Ok(ids)
+    }
+
+    /// Tells whether a session of a key has fired that ends at a time, or later.
+    #[inline]
+    pub(super) fn has_fired(&self, id: u32, time: TimestampMs) -> bool {
+        self.fired[id as usize] >= Some(time)
+    }
+
+    /// Notes that a session has fired.
+    pub(super) fn fire(&mut self, id: u32, end: TimestampMs) {
+        self.fired[id as usize] = self.fired[id as usize].max(Some(end));
+        self.table.mark(&[id]);
+        self.due.set(end.saturating_add(self.gap_ms), id);
+    }
+
+    /// Forgets the keys whose last session is long over.
+    pub(super) fn forget(&mut self, passed: TimestampMs) {
+        for id in self.due.take_due(passed) {
+            let is_old = |end: &mut TimestampMs| end.saturating_add(self.gap_ms) <= passed;
+            if self.first[id as usize] == NONE && self.fired[id as usize].take_if(is_old).is_some()
+            {
+                self.table.free(id);
+            }
+        }
+    }
+
+    /// Forgets those of these keys whose rows were all left out.
+    pub(super) fn free_unused(&mut self, ids: &[u32]) {
+        for id in ids {
+            if self.first[*id as usize] == NONE && self.fired[*id as usize].is_none() {
+                self.table.free(*id);
+            }
+        }
+    }
+
+    /// Writes the ends that have changed. Open sessions follow from their rows.
+    pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
+        // Without keys there is a group before the first row.
+        self.fired.grow(self.table.id_bound(), || None);
+        let changed = self.table.take_changes(writer)?.into_iter();
+        let (ids, ends): (Vec<u32>, Vec<TimestampMs>) =
+            changed.filter_map(|id| Some((id, self.fired[id as usize]?))).unzip();
+        let mut columns: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(ends))];
+        columns.extend(self.table.keys(&ids)?);
+        let key_groups = self.table.key_groups(&ids, key_groups);
+        self.table.save(&ids, part(columns, ids.len())?, key_groups, writer)
+    }
+
+    pub(super) fn restore(&mut self, state: &StateReader) -> Result<()> {
+        for (_, rows) in self.table.saved(state)? {
+            let (ends, mut hashes) = (numbers(&rows, 0)?, Vec::new());
+            let keys = &rows.columns()[1..];
+            hash_columns(keys, &mut hashes)?;
+            for (id, end) in self.intern(rows.num_rows(), keys, &hashes)?.iter().zip(ends.values())
+            {
+                self.fire(*id, *end);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes()
+            + self.first.memory_bytes()
+            + self.fired.memory_bytes()
+            + self.due.memory_bytes()
+    }
+}
