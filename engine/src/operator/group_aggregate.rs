@@ -6,9 +6,9 @@ use arrow::array::{ArrayRef, AsArray, BooleanArray, Int8Array, Int64Array, Recor
 use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 
-use super::aggregate::{Aggregate, conform};
+use super::aggregate::{Aggregate, Arguments, conform};
 use super::group_changes::{Changes, EmittedResults};
-use super::group_columns::{Column, column, integers, update_filtered};
+use super::group_columns::{Column, Members, column, integers, update_filtered};
 use super::group_status::Groups;
 use super::partial_groups::part;
 use super::{Operator, OperatorContext, Output};
@@ -36,7 +36,7 @@ const PIECES_MAX: usize = 32;
 /// Rows may be taken back before they have come, so the number of a group's rows may be negative
 /// for a while; a group has a row while its number of rows is positive. Without keys there is one
 /// group that always has one. Groups unused for longer than the state's time to live are forgotten
-/// without a word, as in Flink: their emitted rows stay.
+/// without a word, as in Flink: their emitted rows stay, and later retractions of their rows are dropped.
 ///
 /// Where only final rows are wanted, all groups count as changed until the input has ended. Where
 /// there is nothing but keys to emit and no row is taken back, a key is emitted with its first row.
@@ -50,6 +50,8 @@ pub(super) struct GroupAggregate {
     aggregates: Vec<Arc<Aggregate>>,
     columns: Vec<Box<dyn Column>>,
     groups: Groups,
+    /// Where a row may be taken back after it has expired.
+    members: Option<Members>,
     before: EmittedResults,
     emit: Emit,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
@@ -95,6 +97,7 @@ impl GroupAggregate {
             .collect::<Result<Vec<_>>>()?;
         let emits = spec.emit != Emit::Final;
         let ttl = context.ttl_of(spec.ttl).filter(|_| emits && !keys.is_empty());
+        let is_retracted = spec.input == ChangelogMode::Retract && spec.weights.is_none();
         let mut operator = Self {
             keys: spec.keys.clone(),
             input: spec.input,
@@ -106,6 +109,7 @@ impl GroupAggregate {
             aggregates,
             columns,
             groups: Groups::default(),
+            members: (ttl.is_some() && is_retracted).then(Members::default),
             emit: spec.emit,
             emits,
             is_over: false,
@@ -121,6 +125,7 @@ impl GroupAggregate {
     fn grow(&mut self) {
         let groups = self.table.id_bound();
         self.groups.grow(groups);
+        self.members.iter_mut().for_each(|members| members.grow(groups));
         self.columns.iter_mut().for_each(|column| column.grow(groups));
     }
 
@@ -168,19 +173,21 @@ impl GroupAggregate {
     }
 
     /// Adds the rows just found to the numbers of their groups. What takes back a row that has expired weighs nothing.
-    fn count_rows(&mut self, weights: Option<&mut [i8]>) {
-        let Some(weights) = weights else {
-            return self.ids.iter().for_each(|id| self.groups.rows[*id as usize] += 1);
-        };
-        let may_have_expired = self.table.expires() && self.weights.is_none();
-        for (id, weight) in self.ids.iter().zip(weights) {
-            let rows = &mut self.groups.rows[*id as usize];
-            if may_have_expired && *rows == 0 && *weight < 0 {
-                self.counts.expired_retractions += 1;
-                *weight = 0;
-            }
-            *rows += i64::from(*weight);
+    fn count_rows(
+        &mut self,
+        arguments: &[Arguments],
+        mut weights: Option<&mut [i8]>,
+    ) -> Result<()> {
+        if let Some(members) = &mut self.members {
+            self.counts.expired_retractions +=
+                members.update(&self.ids, arguments, weights.as_deref_mut())?;
         }
+        let mut count = |id: &u32, weight: i8| self.groups.rows[*id as usize] += i64::from(weight);
+        match weights {
+            None => self.ids.iter().for_each(|id| count(id, 1)),
+            Some(all) => self.ids.iter().zip(all).for_each(|(id, weight)| count(id, *weight)),
+        }
+        Ok(())
     }
 
     /// Counts the retractions of a group that still wait for their rows.
@@ -249,6 +256,7 @@ impl GroupAggregate {
             return;
         }
         self.columns.iter_mut().for_each(|column| column.free(ids));
+        self.members.iter_mut().for_each(|members| members.free(ids));
         for id in ids {
             self.table.free(*id);
         }
@@ -263,6 +271,7 @@ impl GroupAggregate {
         for column in &mut self.columns {
             columns.extend(column.state(ids)?);
         }
+        columns.extend(self.members.iter().flat_map(|members| members.state(ids)));
         let key_groups = self.table.key_groups(ids, self.key_group_count);
         self.table.save(ids, part(columns, ids.len())?, key_groups, writer)
     }
@@ -273,7 +282,8 @@ impl GroupAggregate {
             reason: reason.to_owned(),
         };
         let states: usize = self.columns.iter().map(|column| column.state_columns()).sum();
-        if rows.num_columns() != GROUP_COLUMNS + self.keys.len() + states {
+        let columns = GROUP_COLUMNS + self.keys.len() + states;
+        if ![columns, columns + Members::STATE_COLUMNS].contains(&rows.num_columns()) {
             return Err(misfit("the numbers of keys or aggregates differ"));
         }
         let (group, rest) = rows.columns().split_at(GROUP_COLUMNS);
@@ -298,7 +308,8 @@ impl GroupAggregate {
             column.restore(&self.ids, state)?;
             states = rest;
         }
-        Ok(())
+        let Some(members) = &mut self.members else { return Ok(()) };
+        members.restore(&self.ids, counts.values(), states)
     }
 }
 
@@ -335,14 +346,11 @@ impl Operator for GroupAggregate {
             let columns = self.read(&emitted)?;
             self.before.push(&emitted, columns);
         }
-        self.count_rows(weights.as_deref_mut());
-        for (column, aggregate) in self.columns.iter_mut().zip(&self.aggregates) {
-            update_filtered(
-                column.as_mut(),
-                &self.ids,
-                aggregate.arguments(batch.rows())?,
-                weights.as_deref(),
-            )?;
+        let arguments = self.aggregates.iter().map(|aggregate| aggregate.arguments(batch.rows()));
+        let arguments = arguments.collect::<Result<Vec<_>>>()?;
+        self.count_rows(&arguments, weights.as_deref_mut())?;
+        for (column, arguments) in self.columns.iter_mut().zip(arguments) {
+            update_filtered(column.as_mut(), &self.ids, arguments, weights.as_deref())?;
         }
         if self.groups.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
     }
@@ -450,6 +458,7 @@ impl Operator for GroupAggregate {
         self.table.memory_bytes()
             + columns
             + self.groups.memory_bytes()
+            + self.members.as_ref().map_or(0, Members::memory_bytes)
             + self.before.memory_bytes()
     }
 

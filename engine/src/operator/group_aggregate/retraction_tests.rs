@@ -59,3 +59,48 @@ fn what_cannot_take_a_row_back_is_computed_anew() {
     check(median_udaf(), "float", "9", &["0.5", "0.5", "7"], "0.5");
     check(median_udaf(), "float", "9", &[], "~");
 }
+
+fn sums(ttl_ms: u64) -> Harness {
+    const COLUMNS: &str = "k:int v:int";
+    let spec = GroupAggregateSpec {
+        keys: vec![0],
+        aggregates: vec![call("v:int", sum_udaf(), &[("v", 1)])],
+        input: ChangelogMode::Retract,
+        emit: Emit::Changes,
+        ttl: None,
+        weights: None,
+    };
+    Harness::with_state_ttl(OperatorSpec::GroupAggregate(spec), COLUMNS, COLUMNS, ttl_ms)
+}
+
+#[test]
+fn a_group_that_has_begun_anew_does_not_take_back_a_row_that_has_expired() {
+    let mut test = sums(1_000);
+    test.rows("+ 1 100");
+    test.time(2_000);
+    test.rows("+ 1 5\n + 1 7");
+    let state = test.snapshot();
+    test.expect("+ 1 100\n + 1 12");
+    let mut restored = test.restored(&state, 0, 1);
+    for case in [&mut test, &mut restored] {
+        case.rows("- 1 100\n - 1 7");
+        case.flush();
+        case.expect("- 1 12\n + 1 5");
+        assert_eq!(case.operator().counts().expired_retractions, 1);
+    }
+}
+
+#[test]
+fn rows_that_a_group_does_not_tell_apart_are_taken_back_all_the_same() {
+    let rows =
+        |sign| (1..1000).map(|value| format!("{sign} 1 {value}\n")).collect::<Vec<_>>().concat();
+    // The first has no time to live, and so its checkpoint lists no rows.
+    for ttl_ms in [0, 1_000] {
+        let mut test = sums(ttl_ms);
+        test.rows(&format!("{}+ 1 1000", rows('+')));
+        let mut test = sums(1_000).restored(&test.snapshot(), 0, 1);
+        test.rows(&rows('-'));
+        test.flush();
+        test.expect("- 1 500500\n + 1 1000");
+    }
+}

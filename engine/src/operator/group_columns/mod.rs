@@ -9,6 +9,7 @@ mod distinct;
 mod edge;
 mod exact;
 mod framed;
+mod members;
 mod min_max;
 mod moments;
 mod ordered;
@@ -42,6 +43,7 @@ use crate::function::aggregate_name;
 use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use crate::state::pages::Pages;
 use crate::{Error, Result};
+pub(super) use members::Members;
 pub(super) use window_distinct::WindowDistinct;
 
 /// One aggregate of all groups. Ids are below what it was last [grown](Self::grow) to.
