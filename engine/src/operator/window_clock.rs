@@ -14,6 +14,8 @@ use crate::time::TimestampMs;
 
 const NAME: &str = "clock";
 const VERSION: u16 = 1;
+/// Windows that are shorter than this end several at a time: each look sends a watermark.
+const LOOK_INTERVAL_MS_MIN: i64 = 10;
 
 /// How far the clock has got for an operator that puts rows into windows of processing time.
 ///
@@ -48,7 +50,8 @@ impl WindowClock {
     /// Returns when to look at the time next.
     pub(super) fn next_timer(&self) -> TimestampMs {
         if self.looked {
-            self.window.slice(self.passed.saturating_add(1)).end
+            let slice = self.window.slice(self.passed.saturating_add(1));
+            slice.end.max(slice.start.saturating_add(LOOK_INTERVAL_MS_MIN))
         } else {
             TimestampMs::MIN
         }

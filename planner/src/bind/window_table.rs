@@ -7,7 +7,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan, builder::project, ident};
 use rainstorm_engine::graph::Window;
 use sqlparser::ast::{
     Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
@@ -126,11 +126,8 @@ impl Call {
     /// Plans SESSION, whose windows are cut by the rows of each key.
     fn sessions(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
-        let (Some(time), _) = self.time(&input)? else {
-            let message = "SESSION of processing time is not supported";
-            return Err(fail(unsupported(self.span, message).with_help("use an event time")));
-        };
-        self.check_kind(true)?;
+        let (time, domain) = self.time(&input)?;
+        self.check_kind(domain == Domain::Event)?;
         let Some(gap) = self.argument("GAP")? else {
             return Err(self.wrong("SESSION lacks GAP".to_owned()));
         };
@@ -152,7 +149,10 @@ impl Call {
             Ok(Expr::Column(resolve(input.schema(), names)?))
         };
         let keys = self.keys().iter().map(key).collect::<Result<_>>()?;
-        Ok(plan_of(SessionTable::try_new(input, keys, Expr::Column(time), gap_ms)?))
+        match time {
+            Some(time) => SessionTable::try_new(input, keys, time.into(), gap_ms).map(plan_of),
+            None => sessions_of_arrival(input, keys, gap_ms),
+        }
     }
 
     /// Returns what rows are divided by: PARTITION BY, or the other keys of GROUP BY.
@@ -387,6 +387,17 @@ impl Call {
         };
         Ok(time.clone())
     }
+}
+
+/// Cuts sessions by the millisecond in which each row comes, which is the time of a window that short.
+fn sessions_of_arrival(input: LogicalPlan, keys: Vec<Expr>, gap_ms: i64) -> Result<LogicalPlan> {
+    const ARRIVAL: &str = "time of arrival";
+    let columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();
+    let instants = WindowTable::try_new(input, Window::Tumble { size_ms: 1, offset_ms: 0 }, None)?;
+    let [.., time] = WINDOW_COLUMNS.map(ident);
+    let timed = project(plan_of(instants), columns.iter().cloned().chain([time.alias(ARRIVAL)]))?;
+    let sessions = SessionTable::try_new(timed, keys, ident(ARRIVAL), gap_ms)?;
+    project(plan_of(sessions), columns.into_iter().chain(WINDOW_COLUMNS.map(ident)))
 }
 
 /// Says what makes a column of this name a time, or why it is one no more.

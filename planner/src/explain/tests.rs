@@ -442,8 +442,6 @@ fn inserts_that_change_places_keep_their_states() {
 #[test]
 fn what_is_not_supported_is_named() {
     let queries = [
-        "SELECT COUNT(*) FROM TABLE(SESSION(TABLE endless, DESCRIPTOR(p), INTERVAL '1' SECOND))
-         GROUP BY window_start, window_end;",
         "SELECT k % 2 FROM endless GROUP BY k % 2, SESSION(ts, INTERVAL '10' SECOND);",
         "SELECT * FROM TABLE(TUMBLE(TABLE endless PARTITION BY k, DESCRIPTOR(ts), INTERVAL '1' SECOND));",
         "SELECT * FROM bid MATCH_RECOGNIZE (PATTERN (A) DEFINE A AS A.price > 1);",

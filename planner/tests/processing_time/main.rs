@@ -5,6 +5,7 @@
 
 mod above;
 mod job;
+mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
