@@ -4,18 +4,56 @@
 //! that came from another process are all slices of one message, and the batches into which a
 //! large one was cut share its buffers: both were counted many times over.
 
-use std::collections::HashMap;
+use std::collections::hash_map::{Entry, HashMap};
+use std::sync::Arc;
 
-use arrow::array::{Array, ArrayData, AsArray, RecordBatch, downcast_primitive_array};
+use arrow::array::{
+    Array, ArrayData, ArrayRef, AsArray, GenericByteViewArray, RecordBatch,
+    downcast_primitive_array,
+};
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
-use arrow::datatypes::DataType;
+use arrow::datatypes::{ByteViewType, DataType};
+
+/// The bytes that batches keep alive: each allocation counts once and whole, however many of them use it. Those of
+/// one Parquet row group share its dictionaries.
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    /// How often each allocation is used, by its address.
+    uses: HashMap<usize, usize>,
+    bytes: usize,
+}
+
+impl Ledger {
+    pub(crate) fn add(&mut self, rows: &RecordBatch) {
+        each_buffer(rows.columns(), &mut |buffer, _| {
+            let uses = self.uses.entry(address(buffer)).or_default();
+            self.bytes += if *uses == 0 { buffer.capacity() } else { 0 };
+            *uses += 1;
+        });
+    }
+
+    /// Takes out a batch that was added.
+    pub(crate) fn remove(&mut self, rows: &RecordBatch) {
+        each_buffer(rows.columns(), &mut |buffer, _| match self.uses.entry(address(buffer)) {
+            Entry::Occupied(uses) if *uses.get() == 1 => {
+                uses.remove();
+                self.bytes = self.bytes.saturating_sub(buffer.capacity());
+            }
+            entry => _ = entry.and_modify(|uses| *uses -= 1),
+        });
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
 
 /// Returns the bytes that a batch keeps alive: each allocation that it uses counts once and whole.
 #[must_use]
 pub fn held_bytes(rows: &RecordBatch) -> usize {
-    let mut held = Held::default();
-    rows.columns().iter().for_each(|column| held.add_array(column.as_ref()));
-    held.bytes
+    let mut ledger = Ledger::default();
+    ledger.add(rows);
+    ledger.bytes
 }
 
 /// Returns the bytes that a batch's own rows take, whatever they are a slice of: the measure for
@@ -28,11 +66,20 @@ pub fn row_bytes(rows: &RecordBatch) -> usize {
 /// Returns the bytes that nobody but these batches keeps alive: what an operator has as well is on
 /// its own books.
 pub(crate) fn own_bytes<'a>(batches: impl IntoIterator<Item = &'a RecordBatch>) -> usize {
-    let mut held = Held::default();
-    let columns = batches.into_iter().flat_map(RecordBatch::columns);
-    columns.for_each(|column| held.add_array(column.as_ref()));
-    let own = |seen: &&Seen| seen.references <= seen.references_here;
-    held.seen.values().filter(own).map(|seen| seen.bytes).sum()
+    let mut others: HashMap<usize, isize> = HashMap::new();
+    let mut bytes = 0;
+    for column in batches.into_iter().flat_map(RecordBatch::columns) {
+        if Arc::strong_count(column) > 1 {
+            continue;
+        }
+        each_buffer(std::slice::from_ref(column), &mut |buffer, references| {
+            let others = others.entry(address(buffer)).or_insert(buffer.strong_count() as isize);
+            let was_shared = *others > 0;
+            *others -= references as isize;
+            bytes += if was_shared && *others <= 0 { buffer.capacity() } else { 0 };
+        });
+    }
+    bytes
 }
 
 /// Returns what an allocation of so many bytes takes: allocators hand out multiples of 16.
@@ -56,53 +103,42 @@ impl<T> Room for Vec<T> {
     }
 }
 
-#[derive(Default)]
-struct Held {
-    seen: HashMap<usize, Seen>,
-    bytes: usize,
+fn address(buffer: &Buffer) -> usize {
+    buffer.data_ptr().addr().get()
 }
 
-/// An allocation.
-struct Seen {
-    bytes: usize,
-    /// How many buffers refer to it, and how many of them were seen.
-    references: usize,
-    references_here: usize,
-}
-
-impl Held {
-    /// Adds a column. Those of fixed width, which most are, have no need to be described first,
-    /// for which all that they consist of would be copied.
-    fn add_array(&mut self, array: &dyn Array) {
+/// Visits the buffers of columns, each with how many of the references to it are the column's alone.
+fn each_buffer(columns: &[ArrayRef], visit: &mut dyn FnMut(&Buffer, usize)) {
+    for array in columns.iter().map(AsRef::as_ref) {
+        // Most columns have no need to be described first, for which all that they consist of is copied.
         downcast_primitive_array!(
-            array => {
-                self.add_buffer(array.values().inner(), 1);
-                if let Some(nulls) = array.nulls() {
-                    self.add_buffer(nulls.buffer(), 1);
-                }
-            },
-            _ => self.add(&array.to_data()),
+            array => visit(array.values().inner(), 1),
+            DataType::Utf8View => each_buffer_of_views(array.as_string_view(), visit),
+            DataType::BinaryView => each_buffer_of_views(array.as_binary_view(), visit),
+            _ => {
+                each_buffer_of_data(&array.to_data(), visit);
+                continue;
+            }
         );
+        array.nulls().inspect(|nulls| visit(nulls.buffer(), 1));
     }
+}
 
-    fn add(&mut self, data: &ArrayData) {
-        let nulls = data.nulls().map(NullBuffer::buffer);
-        for buffer in data.buffers().iter().chain(nulls) {
-            // The array refers to it, and its description.
-            self.add_buffer(buffer, 2);
-        }
-        data.child_data().iter().for_each(|child| self.add(child));
-    }
+/// Arrays that were sliced or taken from each other have one list of buffers together.
+fn each_buffer_of_views<T: ByteViewType>(
+    array: &GenericByteViewArray<T>,
+    visit: &mut dyn FnMut(&Buffer, usize),
+) {
+    visit(array.views().inner(), 1);
+    let (_, list, _) = array.clone().into_parts();
+    let references = usize::from(Arc::strong_count(&list) == 2);
+    list.iter().for_each(|buffer| visit(buffer, references));
+}
 
-    fn add_buffer(&mut self, buffer: &Buffer, references: usize) {
-        let bytes = buffer.capacity();
-        let seen = self.seen.entry(buffer.data_ptr().addr().get()).or_insert_with(|| {
-            self.bytes += bytes;
-            Seen { bytes, references: 0, references_here: 0 }
-        });
-        seen.references = seen.references.max(buffer.strong_count());
-        seen.references_here += references;
-    }
+fn each_buffer_of_data(data: &ArrayData, visit: &mut dyn FnMut(&Buffer, usize)) {
+    // The array refers to each, and its description.
+    data.buffers().iter().chain(data.nulls().map(NullBuffer::buffer)).for_each(|it| visit(it, 2));
+    data.child_data().iter().for_each(|child| each_buffer_of_data(child, visit));
 }
 
 /// Returns the bytes that an array's own values take; see [`row_bytes`].
@@ -141,11 +177,8 @@ fn entry_bytes(offsets: &OffsetBuffer<i32>, values: &dyn Array) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow::array::{
-        ArrayRef, Decimal128Array, Int32Array, Int64Array, Int64Builder, MapBuilder,
-        StringViewArray,
+        Decimal128Array, Int32Array, Int64Array, Int64Builder, MapBuilder, StringViewArray,
     };
 
     use super::*;
@@ -170,6 +203,19 @@ mod tests {
     }
 
     #[test]
+    fn a_buffer_counts_once_until_the_last_batch_is_gone_that_shares_it() {
+        let all = rows([numbers(10_000)]);
+        let parts = [all.slice(0, 10), all.slice(10, 10)];
+        let mut ledger = Ledger::default();
+        parts.iter().for_each(|part| ledger.add(part));
+        for part in &parts {
+            assert_eq!(ledger.bytes(), held_bytes(&all));
+            ledger.remove(part);
+        }
+        assert_eq!(ledger.bytes(), 0);
+    }
+
+    #[test]
     fn what_somebody_else_keeps_is_not_own() {
         let all = rows([numbers(1000)]);
         assert!((8000..9000).contains(&own_bytes([&all])), "{}", own_bytes([&all]));
@@ -180,6 +226,8 @@ mod tests {
             (0..1000).map(|n| format!("a text that is too long for a view: {n}")),
         ));
         let text = rows([text]);
+        assert_eq!(own_bytes([&text.slice(0, 1000)]), 0);
+        assert_eq!(own_bytes([&text.clone()]), 0);
         let copy = arrow::compute::concat_batches(&text.schema(), [&text, &text]).unwrap();
         let views = 2000 * size_of::<u128>();
         let own = own_bytes([&copy]);
@@ -216,9 +264,9 @@ mod tests {
         for column in columns.iter().map(|column| column.slice(3, 50)) {
             let expected = column.to_data().get_slice_memory_size().expect("is known");
             assert_eq!(array_bytes(column.as_ref()), expected, "{}", column.data_type());
-            let mut whole = Held::default();
-            whole.add(&column.to_data());
-            assert_eq!(held_bytes(&rows([column])), whole.bytes);
+            let mut whole = 0;
+            each_buffer_of_data(&column.to_data(), &mut |buffer, _| whole += buffer.capacity());
+            assert_eq!(held_bytes(&rows([column])), whole);
         }
     }
 

@@ -9,7 +9,7 @@ use arrow::row::{RowConverter, Rows, SortField};
 use super::{Operator, Output};
 use crate::batch::Batch;
 use crate::graph::SortSpec;
-use crate::held::held_bytes;
+use crate::held::Ledger;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -30,6 +30,7 @@ pub(super) struct Sort {
     keys: RowConverter,
     held: Vec<Held>,
     held_rows: usize,
+    ledger: Ledger,
 }
 
 /// A batch, and what its rows are sorted by.
@@ -49,7 +50,13 @@ impl Sort {
             SortField::new_with_options(input.field(key.column).data_type().clone(), options)
         });
         let keys = RowConverter::new(fields.collect()).map_err(failed)?;
-        Ok(Self { spec: spec.clone(), keys, held: Vec::new(), held_rows: 0 })
+        Ok(Self {
+            spec: spec.clone(),
+            keys,
+            held: Vec::new(),
+            held_rows: 0,
+            ledger: Ledger::default(),
+        })
     }
 
     fn hold(&mut self, rows: RecordBatch) -> Result<()> {
@@ -57,6 +64,7 @@ impl Sort {
             self.spec.keys.iter().map(|key| rows.column(key.column).clone()).collect();
         let keys = self.keys.convert_columns(&columns).map_err(failed)?;
         self.held_rows += rows.num_rows();
+        self.ledger.add(&rows);
         self.held.push(Held { rows, keys });
         Ok(())
     }
@@ -90,7 +98,7 @@ impl Sort {
             give(interleave_record_batch(&batches, places).map_err(failed)?)?;
         }
         self.held.clear();
-        self.held_rows = 0;
+        (self.held_rows, self.ledger) = Default::default();
         Ok(())
     }
 
@@ -181,7 +189,7 @@ impl Operator for Sort {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.held.iter().map(|held| held_bytes(&held.rows) + held.keys.size()).sum()
+        self.ledger.bytes() + self.held.iter().map(|held| held.keys.size()).sum::<usize>()
     }
 
     fn counts(&self) -> Counts {

@@ -12,7 +12,7 @@ use super::lateness::Lateness;
 use super::window::milliseconds;
 use crate::graph::SortKey;
 use crate::hash::key_group;
-use crate::held::held_bytes;
+use crate::held::Ledger;
 use crate::state::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
@@ -28,6 +28,7 @@ pub(super) struct TimeBuffer {
     /// The time, and what breaks ties before the other columns do.
     order_by: Vec<SortKey>,
     runs: Vec<Run>,
+    ledger: Ledger,
     slots: RowSlots,
     pub(super) lateness: Lateness,
     key_group_count: u16,
@@ -36,7 +37,6 @@ pub(super) struct TimeBuffer {
 struct Run {
     rows: RecordBatch,
     times: TimestampMillisecondArray,
-    bytes: usize,
     first_slot: u64,
 }
 
@@ -57,6 +57,7 @@ impl TimeBuffer {
         Some(Self {
             order_by: order_by.to_vec(),
             runs: Vec::new(),
+            ledger: Ledger::default(),
             slots: RowSlots::default(),
             lateness,
             key_group_count: context.key_group_count,
@@ -75,9 +76,9 @@ impl TimeBuffer {
             let rows = views::compact(
                 &order.and_then(|order| take_record_batch(rows, &order)).map_err(failed)?,
             );
+            self.ledger.add(&rows);
             self.runs.push(Run {
                 times: milliseconds(rows.column(self.lateness.time))?,
-                bytes: held_bytes(&rows),
                 first_slot: self.slots.issue(rows.num_rows()),
                 rows,
             });
@@ -103,7 +104,11 @@ impl TimeBuffer {
             due.push(run.rows.slice(0, count));
             self.slots.release(run.first_slot..run.first_slot + count as u64);
             run.first_slot += count as u64;
+            self.ledger.remove(&run.rows);
             (run.rows, run.times) = (run.rows.slice(count, rest), run.times.slice(count, rest));
+            if rest > 0 {
+                self.ledger.add(&run.rows);
+            }
         }
         self.runs.retain(|run| run.rows.num_rows() > 0);
         due.first()
@@ -146,7 +151,7 @@ impl TimeBuffer {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.runs.iter().map(|run| run.bytes).sum()
+        self.ledger.bytes()
     }
 }
 

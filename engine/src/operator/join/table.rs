@@ -5,7 +5,7 @@ use arrow::compute::concat_batches;
 use hashbrown::HashTable;
 
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::held::{Room, held_bytes};
+use crate::held::{Ledger, Room};
 use crate::state::lists::Saved;
 use crate::views::compact;
 use crate::{Error, Result};
@@ -34,7 +34,7 @@ pub(in crate::operator) struct Table {
     previous: Vec<u32>,
     /// Probes since rows were last indexed.
     scans: usize,
-    batch_bytes: usize,
+    ledger: Ledger,
     /// What checkpoints have of it, where it is one of their lists.
     pub(in crate::operator) saved: Saved,
 }
@@ -112,7 +112,7 @@ impl Table {
 
     /// Returns an estimate of the bytes that it holds.
     pub(in crate::operator) fn memory_bytes(&self) -> usize {
-        self.batch_bytes
+        self.ledger.bytes()
             + self.hashes.capacity() * size_of::<u64>()
             + self.previous.capacity() * size_of::<u32>()
             + self.heads.allocation_size()
@@ -134,7 +134,7 @@ impl Table {
         self.starts.push(self.len() as u32);
         self.hashes.make_room(self.len() + hashes.len());
         self.hashes.extend_from_slice(hashes);
-        self.batch_bytes += held_bytes(&rows);
+        self.ledger.add(&rows);
         self.batches.push(rows);
         self.gather_small_batches()
     }
@@ -158,7 +158,7 @@ impl Table {
     /// complete.
     pub(in crate::operator) fn seal(&mut self) -> Result<()> {
         if let [first, _, ..] = self.batches.as_slice()
-            && self.batch_bytes <= GATHERED_BYTES_MAX
+            && self.ledger.bytes() <= GATHERED_BYTES_MAX
         {
             let all = concat_batches(first.schema_ref(), &self.batches)
                 .map_err(|error| Error::compute("gather the rows of a join", error))?;
@@ -175,13 +175,13 @@ impl Table {
         let batches = ends.take(self.batches.len()).take_while(|end| *end <= count).count();
         let mut dropped = 0;
         for rows in self.batches.drain(..batches) {
-            self.batch_bytes -= held_bytes(&rows);
+            self.ledger.remove(&rows);
             dropped += rows.num_rows();
         }
         if let Some(rows) = self.batches.first_mut() {
-            self.batch_bytes -= held_bytes(rows);
+            self.ledger.remove(rows);
             *rows = rows.slice(count - dropped, rows.num_rows() - (count - dropped));
-            self.batch_bytes += held_bytes(rows);
+            self.ledger.add(rows);
         }
         self.starts.drain(..batches);
         self.starts.iter_mut().for_each(|start| *start = start.saturating_sub(count as u32));
@@ -192,10 +192,10 @@ impl Table {
 
     fn replace_last(&mut self, count: usize, rows: RecordBatch) {
         for replaced in self.batches.drain(self.batches.len() - count..) {
-            self.batch_bytes -= held_bytes(&replaced);
+            self.ledger.remove(&replaced);
         }
         self.starts.truncate(self.batches.len() + 1);
-        self.batch_bytes += held_bytes(&rows);
+        self.ledger.add(&rows);
         self.batches.push(rows);
     }
 

@@ -7,7 +7,7 @@ use arrow::compute::filter_record_batch;
 use arrow::datatypes::SchemaRef;
 
 use crate::hash::{hash_columns, key_group};
-use crate::held::held_bytes;
+use crate::held::Ledger;
 use crate::state::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::views::compact;
@@ -30,7 +30,8 @@ pub(super) struct HeldRows {
     batches: BTreeMap<u32, HeldBatch>,
     next_batch: u32,
     slots: RowSlots,
-    bytes: usize,
+    ledger: Ledger,
+    links_bytes: usize,
 }
 
 struct HeldBatch {
@@ -38,7 +39,6 @@ struct HeldBatch {
     links: Vec<Link>,
     held_rows: usize,
     first_slot: u64,
-    bytes: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,8 @@ impl HeldRows {
             batches: BTreeMap::new(),
             next_batch: 0,
             slots: RowSlots::default(),
-            bytes: 0,
+            ledger: Ledger::default(),
+            links_bytes: 0,
         }
     }
 
@@ -69,10 +70,10 @@ impl HeldRows {
         self.next_batch = self.next_batch.wrapping_add(1);
         let rows = compact(rows);
         let links = vec![Link::Gone; rows.num_rows()];
-        let bytes = held_bytes(&rows) + links.capacity() * size_of::<Link>();
-        self.bytes += bytes;
+        self.ledger.add(&rows);
+        self.links_bytes += size_of_val(&*links);
         let first_slot = self.slots.issue(links.len());
-        self.batches.insert(number, HeldBatch { rows, links, held_rows: 0, first_slot, bytes });
+        self.batches.insert(number, HeldBatch { rows, links, held_rows: 0, first_slot });
         number
     }
 
@@ -96,7 +97,8 @@ impl HeldRows {
 
     fn drop(&mut self, batch: u32) {
         if let Some(batch) = self.batches.remove(&batch) {
-            self.bytes -= batch.bytes;
+            self.ledger.remove(&batch.rows);
+            self.links_bytes -= size_of_val(&*batch.links);
         }
     }
 
@@ -179,6 +181,6 @@ impl HeldRows {
 
     /// Returns an estimate of the bytes that it holds.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.bytes
+        self.ledger.bytes() + self.links_bytes
     }
 }
