@@ -60,7 +60,7 @@ pub(super) fn decode_header(bytes: &[u8]) -> Result<Header, String> {
     if fields.u32()? != crc32c::crc32c(&header[..HEADER_BYTES - 4]) {
         return Err("its header is damaged".into());
     }
-    if version != FORMAT_VERSION || features != 0 {
+    if version > FORMAT_VERSION || features != 0 {
         return Err(format!(
             "it has format version {version} and features {features:#x}, this build reads version {FORMAT_VERSION}"
         ));

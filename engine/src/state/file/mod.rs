@@ -5,12 +5,13 @@
 //!          length of the index u32, CRC32C of the index u32, CRC32C of the header so far u32
 //! index    one entry per block: operator, table, version, kind, its key groups with
 //!          their numbers of rows, offset, length, CRC32C
-//! blocks   an Arrow IPC stream (LZ4) of one batch each, rows ordered by key group
+//! blocks   one batch each, as Arrow IPC, rows ordered by key group
 //! ```
 //!
 //! All numbers are little-endian. Blocks are cut so that a subtask that owns few key groups reads
 //! few of them. Nothing is decoded before its checksum has been compared.
 
+mod block;
 mod index;
 mod read;
 mod write;
@@ -19,7 +20,8 @@ pub use read::{Selection, decode, read};
 pub use write::encode;
 
 const MAGIC: [u8; 8] = *b"RNSTATE1";
-const FORMAT_VERSION: u16 = 1;
+/// In the first, which is still read, no columns are narrowed.
+const FORMAT_VERSION: u16 = 2;
 const HEADER_BYTES: usize = 28;
 
 #[cfg(test)]

@@ -1,18 +1,14 @@
 //! Reads state files, and of them only what is asked for.
 
 use std::collections::BTreeMap;
-use std::io::Cursor;
 use std::ops::Range;
 
-use arrow::array::RecordBatch;
-use arrow::compute::concat_batches;
-use arrow::ipc::reader::StreamReader;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
-use super::HEADER_BYTES;
 use super::index::{self, Entry};
+use super::{HEADER_BYTES, block};
 use crate::state::StateTable;
 use crate::{Error, OperatorId, Result};
 
@@ -111,7 +107,7 @@ fn decode_table(entry: Entry, block: &[u8]) -> Result<(OperatorId, StateTable), 
     if block.len() as u64 != entry.length || crc32c::crc32c(block) != entry.checksum {
         return Err(format!("a block of table {} is damaged", entry.table));
     }
-    let rows = decode_rows(block)
+    let rows = block::decode(block)
         .map_err(|error| format!("a block of table {} is unreadable: {error}", entry.table))?;
     let key_groups: Option<Vec<u16>> = entry.groups.map(|groups| {
         let each = |(group, rows): (u16, u32)| std::iter::repeat_n(group, rows as usize);
@@ -122,14 +118,4 @@ fn decode_table(entry: Entry, block: &[u8]) -> Result<(OperatorId, StateTable), 
     }
     let (name, version, kind) = (entry.table, entry.version, entry.kind);
     Ok((entry.operator, StateTable { name, version, kind, rows, key_groups }))
-}
-
-fn decode_rows(block: &[u8]) -> Result<RecordBatch, arrow::error::ArrowError> {
-    let reader = StreamReader::try_new(Cursor::new(block), None)?;
-    let schema = reader.schema();
-    let batches = reader.collect::<Result<Vec<_>, _>>()?;
-    match batches.as_slice() {
-        [one] => Ok(one.clone()),
-        several => concat_batches(&schema, several),
-    }
 }

@@ -2,14 +2,13 @@
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use arrow::ipc::CompressionType;
-use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
 use bytes::Bytes;
 
+use super::block;
 use super::index::{self, Entry};
 use crate::held::row_bytes;
 use crate::state::StateTable;
-use crate::{Error, OperatorId, Result, views};
+use crate::{Error, OperatorId, Result};
 
 /// Rows of a block at most.
 const BLOCK_ROWS: usize = 64 * 1024;
@@ -60,7 +59,7 @@ fn write_table(
         };
         let row = |place: usize| order.as_ref().map_or(place, |order| order[place] as usize);
         let groups = groups.map(|groups| runs(places.map(|place| groups[row(place)])));
-        let block = encode_block(&rows)?;
+        let block = block::encode(&rows).map_err(|error| Error::compute("encode state", error))?;
         entries.push(Entry {
             operator,
             table: table.name.clone(),
@@ -71,7 +70,7 @@ fn write_table(
             length: block.len() as u64,
             checksum: crc32c::crc32c(&block),
         });
-        blocks.push(block);
+        blocks.push(block.into());
     }
     Ok(())
 }
@@ -109,20 +108,4 @@ fn runs(groups: impl Iterator<Item = u16>) -> Vec<(u16, u32)> {
         }
     }
     runs
-}
-
-fn encode_block(rows: &RecordBatch) -> Result<Bytes> {
-    let rows = views::compact(rows);
-    let mut block = Vec::new();
-    IpcWriteOptions::default()
-        .try_with_compression(Some(CompressionType::LZ4_FRAME))
-        .and_then(|options| StreamWriter::try_new_with_options(&mut block, &rows.schema(), options))
-        .and_then(|mut writer| {
-            writer.write(&rows)?;
-            writer.finish()
-        })
-        .map_err(|error| Error::compute("encode state", error))?;
-    // The buffer has grown by doubling.
-    block.shrink_to_fit();
-    Ok(block.into())
 }
