@@ -27,6 +27,7 @@
 
 pub mod batch;
 pub mod batch_query;
+mod blocking;
 pub mod connector;
 mod error;
 pub mod format;
@@ -47,6 +48,7 @@ pub mod time;
 pub mod views;
 pub mod wording;
 
+pub use blocking::spawn_blocking;
 pub use error::{Error, ErrorKind, Result};
 pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
 pub use opaque::Opaque;

@@ -1,5 +1,6 @@
 //! Where the work of the file store is done.
 
+use rainstorm_engine::spawn_blocking;
 use tokio::runtime::Handle;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
@@ -26,7 +27,7 @@ impl Threads {
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let Some(runtime) = &self.0 else { return work() };
-        runtime.spawn_blocking(work).await.map_err(|error| unfinished(&error))?
+        spawn_blocking(runtime, work).await.map_err(|error| unfinished(&error))?
     }
 
     /// Does what has to go on while its caller is busy: a transfer that stands still holds up others on its

@@ -9,7 +9,7 @@ use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use rainstorm_engine::held::row_bytes;
 use rainstorm_engine::state::file::{self, Selection};
 use rainstorm_engine::state::{Merger, StateTables};
-use rainstorm_engine::{Error, Result};
+use rainstorm_engine::{Error, Result, spawn_blocking};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 
@@ -118,6 +118,6 @@ fn parse(path: &str) -> Result<Path> {
 pub(super) async fn beside<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = spawn_blocking(&tokio::runtime::Handle::current(), work).await;
     done.map_err(|error| Error::Internal(format!("background work stopped: {error}")))?
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::io::{ErrorKind, Write};
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,9 +18,9 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, RenameOptions, Result,
-    UploadPart,
+    CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, RenameOptions,
+    Result, UploadPart,
 };
 
 use super::listing::plain_files;
@@ -109,10 +110,23 @@ impl fmt::Display for LocalStore {
     }
 }
 
+/// Has the bytes of a file read as [our blocking work](crate::spawn_blocking).
+fn read_by_us(mut found: GetResult) -> GetResult {
+    let Range { start, end } = found.range;
+    if let GetResultPayload::File(file, _) = found.payload {
+        let read = blocking(move || {
+            let mut bytes = vec![0; (end - start) as usize];
+            file.read_exact_at(&mut bytes, start).map(|()| bytes.into())
+        });
+        found.payload = GetResultPayload::Stream(futures::stream::once(read).boxed());
+    }
+    found
+}
+
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T> {
-    match tokio::task::spawn_blocking(work).await {
+    match crate::spawn_blocking(&tokio::runtime::Handle::current(), work).await {
         Ok(result) => result.map_err(generic),
         Err(error) => Err(generic(error)),
     }
@@ -295,7 +309,9 @@ impl ObjectStore for LocalStore {
                 return Err(object_store::Error::NotSupported { source: what.into() });
             }
         }
-        self.files.get_opts(location, options).await
+        let is_part = options.range.is_some();
+        let found = self.files.get_opts(location, options).await?;
+        Ok(if is_part { read_by_us(found) } else { found })
     }
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {

@@ -102,7 +102,7 @@ impl Spool {
         work: impl FnOnce(&mut File) -> std::io::Result<T> + Send + 'static,
     ) -> Result<T> {
         let file = Arc::clone(&self.file);
-        let done = tokio::task::spawn_blocking(move || {
+        let done = crate::spawn_blocking(&tokio::runtime::Handle::current(), move || {
             // A file is whole whatever happened to whoever had it.
             let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
             let file = match &mut *file {
