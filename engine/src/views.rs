@@ -21,9 +21,14 @@ pub fn compact(rows: &RecordBatch) -> RecordBatch {
     if !rows.columns().iter().any(|column| holds_views(column.data_type())) {
         return rows.clone();
     }
-    let columns = rows.columns().iter().map(compact_array).collect();
+    let columns = rows.columns().iter().map(|it| compact_array(it, SLACK_BYTES)).collect();
     // Neither types nor lengths have changed, so the columns still fit their schema.
     RecordBatch::try_new(rows.schema(), columns).unwrap_or_else(|_| rows.clone())
+}
+
+/// Does so however small the buffers are, for one of many slices that are each kept and counted by themselves.
+pub(crate) fn own(array: &ArrayRef) -> ArrayRef {
+    compact_array(array, 0)
 }
 
 fn holds_views(data_type: &DataType) -> bool {
@@ -35,21 +40,21 @@ fn holds_views(data_type: &DataType) -> bool {
     }
 }
 
-fn compact_array(array: &ArrayRef) -> ArrayRef {
+fn compact_array(array: &ArrayRef, slack_bytes: usize) -> ArrayRef {
     match array.data_type() {
         data_type if !holds_views(data_type) => Arc::clone(array),
-        DataType::Utf8View => compact_view(array, array.as_string_view()),
-        DataType::BinaryView => compact_view(array, array.as_binary_view()),
+        DataType::Utf8View => compact_view(array, array.as_string_view(), slack_bytes),
+        DataType::BinaryView => compact_view(array, array.as_binary_view(), slack_bytes),
         DataType::Struct(fields) => {
             let parts = array.as_struct();
-            let columns = parts.columns().iter().map(compact_array).collect();
+            let columns = parts.columns().iter().map(|it| compact_array(it, slack_bytes)).collect();
             Arc::new(StructArray::new(fields.clone(), columns, parts.nulls().cloned()))
         }
         DataType::List(field) => {
             let list = array.as_list::<i32>();
             // A slice of lists has the values of all of them.
             let (first, last) = (list.offsets()[0] as usize, list.offsets()[list.len()] as usize);
-            let values = compact_array(&list.values().slice(first, last - first));
+            let values = compact_array(&list.values().slice(first, last - first), slack_bytes);
             let offsets = OffsetBuffer::from_lengths(list.offsets().lengths());
             Arc::new(ListArray::new(Arc::clone(field), offsets, values, list.nulls().cloned()))
         }
@@ -57,9 +62,13 @@ fn compact_array(array: &ArrayRef) -> ArrayRef {
     }
 }
 
-fn compact_view<T: ByteViewType>(array: &ArrayRef, view: &GenericByteViewArray<T>) -> ArrayRef {
+fn compact_view<T: ByteViewType>(
+    array: &ArrayRef,
+    view: &GenericByteViewArray<T>,
+    slack_bytes: usize,
+) -> ArrayRef {
     let held: usize = view.data_buffers().iter().map(Buffer::len).sum();
-    if held <= SLACK_BYTES || held <= 2 * view.total_buffer_bytes_used() {
+    if held <= slack_bytes || held <= 2 * view.total_buffer_bytes_used() {
         return Arc::clone(array);
     }
     Arc::new(view.gc())

@@ -26,6 +26,8 @@ const VERSION: u16 = 2;
 const GROUP_COLUMNS: usize = 2;
 /// Groups that may have changed before what has changed is emitted without being asked for.
 const DIRTY_MAX: usize = 65_536;
+/// What the groups may hold whose results are read at once, in bytes: these are copied several times.
+const READ_BYTES: usize = 4 << 20;
 /// Pieces that a state is written in at most: some aggregates look through all that they hold for
 /// each.
 const PIECES_MAX: usize = 32;
@@ -143,6 +145,12 @@ impl GroupAggregate {
         let fields = &self.schema.fields()[self.keys.len()..];
         let columns = self.columns.iter_mut().zip(fields);
         columns.map(|(column, field)| conform(column.read(ids)?, field)).collect()
+    }
+
+    /// Returns of how many groups the results are read at once, as if all were alike.
+    fn groups_at_once(&self) -> usize {
+        let bytes: usize = self.columns.iter().map(|column| column.memory_bytes()).sum();
+        (READ_BYTES * self.table.id_bound() / bytes.max(1)).clamp(1, TARGET_BATCH_ROWS)
     }
 
     /// Emits from now on: no rows come any more.
@@ -342,9 +350,9 @@ impl Operator for GroupAggregate {
             return self.emit_new(out);
         }
         let emitted = self.groups.touch(&self.ids);
-        if !emitted.is_empty() {
-            let columns = self.read(&emitted)?;
-            self.before.push(&emitted, columns);
+        for ids in emitted.chunks(self.groups_at_once()) {
+            let columns = self.read(ids)?;
+            self.before.push(ids, columns);
         }
         let arguments = self.aggregates.iter().map(|aggregate| aggregate.arguments(batch.rows()));
         let arguments = arguments.collect::<Result<Vec<_>>>()?;
@@ -394,9 +402,9 @@ impl Operator for GroupAggregate {
             return Ok(());
         }
         let dirty = std::mem::take(&mut self.groups.dirty);
-        let before = self.before.take();
-        for first in (0..before.ids().len()).step_by(TARGET_BATCH_ROWS) {
-            let range = first..before.ids().len().min(first + TARGET_BATCH_ROWS);
+        let (before, at_once) = (self.before.take(), self.groups_at_once());
+        for first in (0..before.ids().len()).step_by(at_once) {
+            let range = first..before.ids().len().min(first + at_once);
             let ids = &before.ids()[range.clone()];
             let has_row: Vec<bool> = ids.iter().map(|id| self.has_row(*id)).collect();
             let kept = ids.iter().zip(&has_row).filter(|(_, has)| **has).map(|(id, _)| *id);
@@ -408,7 +416,7 @@ impl Operator for GroupAggregate {
         drop(before);
         let mut rest = dirty;
         rest.retain(|id| self.groups.is_dirty(*id));
-        for ids in rest.chunks(TARGET_BATCH_ROWS) {
+        for ids in rest.chunks(at_once) {
             let new: Vec<u32> = ids.iter().copied().filter(|id| self.has_row(*id)).collect();
             if !new.is_empty() {
                 let columns = self.read(&new)?;

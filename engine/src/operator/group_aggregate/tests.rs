@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::functions_aggregate::average::avg_udaf;
 use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::functions_aggregate::first_last::{first_value_udaf, last_value_udaf};
@@ -607,4 +607,34 @@ proptest! {
         expected.sort();
         prop_assert_eq!(fold(found), expected);
     }
+}
+
+#[test]
+fn a_list_of_texts_counts_its_own_and_not_those_of_their_batch() {
+    let array_agg = datafusion::functions_aggregate::array_agg::array_agg_udaf();
+    let mut texts = call("all:text", array_agg, &[("s", 1)]);
+    texts.output =
+        Arc::new(Field::new_list("all", Field::new_list_field(DataType::Utf8View, true), true));
+    let input = schema("k:int s:text");
+    let output =
+        Arc::new(Schema::new(vec![Arc::clone(&input.fields()[0]), Arc::clone(&texts.output)]));
+    let (emit, mode) = (Emit::Changes, ChangelogMode::AppendOnly);
+    let spec = GroupAggregateSpec {
+        keys: vec![0],
+        aggregates: vec![texts],
+        input: mode,
+        emit,
+        ttl: None,
+        weights: None,
+    };
+    let spec = OperatorSpec::GroupAggregate(spec);
+    let mut test = Harness::of_node(
+        OperatorNode { id: OperatorId(1), spec, inputs: vec![input], output },
+        0,
+        1,
+    );
+    let rows = (0..2_000).map(|row| format!("+ {} a_text_too_long_for_a_view_{row}", row % 1_000));
+    test.rows(&rows.collect::<Vec<_>>().join("\n"));
+    let bytes = test.operator().memory_bytes();
+    assert!(bytes < 2 << 20, "{bytes} bytes");
 }

@@ -10,6 +10,7 @@ use datafusion::scalar::ScalarValue;
 use super::super::aggregate::Aggregate;
 use super::Column;
 use crate::state::pages::Pages;
+use crate::views::own;
 use crate::{Error, Result};
 
 /// What an accumulator is assumed to take at least, in bytes.
@@ -105,7 +106,8 @@ impl Column for Accumulated {
         let mut first = 0;
         for run in rows.values().chunk_by(|left, right| ids[*left as usize] == ids[*right as usize])
         {
-            let args: Vec<ArrayRef> = args.iter().map(|arg| arg.slice(first, run.len())).collect();
+            let args: Vec<ArrayRef> =
+                args.iter().map(|arg| own(&arg.slice(first, run.len()))).collect();
             first += run.len();
             let group = self.group(ids[run[0] as usize])?;
             let updated = group.accumulator.update_batch(&args);
@@ -159,7 +161,8 @@ impl Column for Accumulated {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         for (row, id) in ids.iter().enumerate() {
-            let state: Vec<ArrayRef> = state.iter().map(|column| column.slice(row, 1)).collect();
+            let state: Vec<ArrayRef> =
+                state.iter().map(|column| own(&column.slice(row, 1))).collect();
             let group = self.group(*id)?;
             let merged = group.accumulator.merge_batch(&state);
             let (before, after) = group.note_update();
