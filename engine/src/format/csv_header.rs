@@ -42,6 +42,17 @@ pub(crate) fn first_record(content: &[u8], ended: bool, style: &CsvStyle) -> Opt
     })
 }
 
+/// Returns the names that the fields of a first line would give. One in other capitals names a column that no other does.
+pub(crate) fn names(fields: &[String], columns: &[String]) -> Vec<String> {
+    let name = |field: &String| {
+        let is_meant =
+            |column: &&String| column.eq_ignore_ascii_case(field) && !fields.contains(column);
+        let meant = columns.iter().find(is_meant).filter(|_| !columns.contains(field));
+        meant.unwrap_or(field).clone()
+    };
+    fields.iter().map(name).collect()
+}
+
 /// Tells whether the fields of a first line are names: each of them names one of the table's
 /// columns, or all columns that are not in folders are among them.
 pub(crate) fn is_header(fields: &[String], columns: &[String], in_file: &[String]) -> bool {
@@ -73,12 +84,14 @@ pub(crate) fn hint(
         }
         _ if taken_for_data && !names_some => {
             let columns = columns.join(", ");
-            format!("if this line is a header, it has other names than the columns, {columns}")
+            format!(
+                "if this line is a header ('csv.header'), it has other names than the columns, {columns}"
+            )
         }
         _ if taken_for_data => {
             let unnamed = columns.iter().filter(|column| !fields.contains(column));
             let unnamed = unnamed.map(String::as_str).collect::<Vec<_>>().join(", ");
-            format!("if this line is a header, it does not name {unnamed}")
+            format!("if this line is a header ('csv.header'), it does not name {unnamed}")
         }
         _ if names_some => "call the table's columns what the first line does".to_owned(),
         _ => "if the first line is no header, say 'csv.header' = 'false'".to_owned(),
@@ -123,6 +136,13 @@ mod tests {
         assert!(!check("1 2", "a b", "a b"));
         assert!(!check("", "a b", "a b"));
         assert!(!check("x", "day", ""));
+    }
+
+    #[test]
+    fn a_field_in_other_capitals_names_a_column_unless_another_one_does() {
+        let columns = names("name city ID id");
+        assert_eq!(super::names(&names("Name CITY id x"), &columns), names("name city id x"));
+        assert_eq!(super::names(&names("Name name"), &columns), names("Name name"));
     }
 
     #[test]

@@ -25,7 +25,7 @@ use arrow::datatypes::{DataType, Field};
 
 pub use compression::Compression;
 pub(crate) use compression::{Compressor, Decompressor};
-pub(crate) use csv_header::{FirstRecord, first_record, hint, is_header};
+pub(crate) use csv_header::{FirstRecord, first_record, hint, is_header, names};
 pub(crate) use csv_reader::CsvDecoder;
 pub(crate) use csv_records::RECORD_BYTES_MAX;
 pub use csv_writer::write_csv;

@@ -37,8 +37,8 @@ async fn a_first_line_of_other_texts_is_a_row() {
 
 #[tokio::test]
 async fn a_first_line_that_does_not_fit_is_told_with_what_it_may_be() {
-    let header = "; if this line is a header, it does not name a";
-    let others = "; if this line is a header, it has other names than the columns";
+    let header = "; if this line is a header ('csv.header'), it does not name a";
+    let others = "; if this line is a header ('csv.header'), it has other names than the columns";
     assert_eq!(
         csv_error("id,b\n1,x\n", "a INT, b STRING").await,
         format!("/t/x.csv:1: field 1 'a': expected INT, found 'id'{header}")

@@ -15,7 +15,7 @@ use super::position::Position;
 use super::text_content::TextContent;
 use crate::format::{
     CsvDecoder, CsvStyle, Decoded, FirstRecord, Format, JsonDecoder, RECORD_BYTES_MAX, RecordEnds,
-    RowDecoder, after_mark, first_record, hint, is_header,
+    RowDecoder, after_mark, first_record, hint, is_header, names,
 };
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
@@ -137,10 +137,11 @@ impl TextFile<'_> {
         let until = if position.byte == 0 { position.end() } else { u64::MAX };
         let find = |content: &[u8], ended| first_record(content, ended, style);
         let (first, begin) = self.look(until, find).await?;
-        let found = || is_header(&first.fields, columns, &in_file);
+        let names = names(&first.fields, columns);
+        let found = || is_header(&names, columns, &in_file);
         let is_header = self.options.csv_header.unwrap_or_else(found);
         Ok(CsvLayout {
-            names: if is_header { first.fields.clone() } else { in_file },
+            names: if is_header { names } else { in_file },
             lets_columns_lack: is_header && self.options.csv_header.is_none(),
             first,
             is_header,
