@@ -208,6 +208,12 @@ pub(crate) fn fail(error: impl std::error::Error + Send + Sync + 'static) -> Dat
     DataFusionError::External(Box::new(error))
 }
 
+/// Refuses an expression that would have a call of RANDOM or UUID twice, with two values.
+pub(crate) fn drawn_twice(span: Span) -> SqlError {
+    unsupported(span, "RANDOM or UUID is not supported where its value is needed twice")
+        .with_help("select it as a column first")
+}
+
 /// Makes a complaint about SQL that is understood but not supported.
 pub(crate) fn unsupported(span: Span, message: impl Into<String>) -> SqlError {
     SqlError::at(SqlErrorCode::Unsupported, span, message)

@@ -72,7 +72,7 @@ pub use sql_typed::sql_type;
 pub(crate) use sum::{SumResult, Total, total_type};
 pub use sum::{WIDE_SUM, WRAPPING_SUM, aggregate_name};
 pub use time_text::TIMESTAMP_TEXT;
-pub use volatile::{call_number, called_again, function_of_call, numbered};
+pub use volatile::{call_number, called_again, function_of_call, is_drawn, numbered};
 
 /// Returns the aggregate functions that stand in for DataFusion's.
 #[must_use]

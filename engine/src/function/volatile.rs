@@ -20,12 +20,15 @@ use super::is_current_time;
 /// Numbers are never used twice in a process, so that several queries of one job differ too.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// Returns a function as one call of a text has it. Functions of the current time are left alone:
-/// they have one value per row.
+/// Tells whether each call of a function has values of its own. Those of the current time have one per row.
+#[must_use]
+pub fn is_drawn(function: &ScalarUDF) -> bool {
+    function.signature().volatility == Volatility::Volatile && !is_current_time(function.name())
+}
+
+/// Returns a function as one call of a text has it.
 pub fn function_of_call(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    let varies = function.signature().volatility == Volatility::Volatile
-        && !is_current_time(function.name());
-    if !varies {
+    if !is_drawn(&function) {
         return function;
     }
     numbered(function, NEXT.fetch_add(1, Ordering::Relaxed))

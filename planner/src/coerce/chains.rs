@@ -7,6 +7,8 @@ use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
+use datafusion::functions::core::coalesce;
+use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
 use rainstorm_engine::function::interval_times;
 
@@ -75,6 +77,21 @@ pub(super) fn with_one_interval(expr: Expr, schema: &DFSchema) -> Transformed<Ex
         Some(sum) => Transformed::yes(sum),
         None => Transformed::no(expr),
     }
+}
+
+/// Makes one call of `COALESCE(COALESCE(a, b), c)`, whose arguments have one type by now. Each becomes a CASE that has
+/// its first argument twice.
+pub(super) fn with_one_coalesce(mut expr: Expr) -> Transformed<Expr> {
+    let coalesces = |call: &ScalarFunction| matches!(call.name(), "coalesce" | "nvl");
+    if let Expr::ScalarFunction(outer) = &mut expr
+        && coalesces(outer)
+        && let [Expr::ScalarFunction(inner), rest @ ..] = &mut outer.args[..]
+        && coalesces(inner)
+    {
+        inner.args.extend(rest.iter_mut().map(std::mem::take));
+        return Transformed::yes(coalesce().call(std::mem::take(&mut inner.args)));
+    }
+    Transformed::no(expr)
 }
 
 /// Returns what an interval is added to, and the interval.

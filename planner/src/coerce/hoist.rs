@@ -7,8 +7,11 @@ use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection, ident, lit};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, ident, lit,
+};
 
+use super::draws;
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
@@ -21,13 +24,14 @@ pub(super) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut found = false;
     plan.apply_expressions(|expr| {
         found |= has_subquery(expr) || is_drawn_key(&plan, expr);
+        found |= matches!(plan, LogicalPlan::Join(_)) && !draws(expr).is_empty();
         Ok(TreeNodeRecursion::Continue)
     })?;
     match plan {
         _ if !found => Ok(Transformed::no(plan)),
         LogicalPlan::Join(mut join) if join.join_type == JoinType::Inner => {
             let conditions = join.filter.take().into_iter().flat_map(split_conjunction_owned);
-            let (above, own): (Vec<_>, Vec<_>) = conditions.partition(has_subquery);
+            let (above, own): (Vec<_>, Vec<_>) = conditions.partition(is_asked_above);
             join.filter = conjunction(own);
             let filter = Filter::try_new(
                 conjunction(above).unwrap_or(lit(true)),
@@ -110,6 +114,12 @@ fn columns_of(value: &Expr) -> Vec<Column> {
 /// Tells whether rows are sorted by chance alone: they might else be left without a column.
 fn is_drawn_key(plan: &LogicalPlan, expr: &Expr) -> bool {
     matches!(plan, LogicalPlan::Sort(_)) && expr.is_volatile() && !expr.any_column_refs()
+}
+
+/// Tells whether a condition of an inner join has to be a filter above it. An equality may be its key, and is never copied.
+fn is_asked_above(condition: &Expr) -> bool {
+    let is_equality = matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }));
+    has_subquery(condition) || !(is_equality || draws(condition).is_empty())
 }
 
 fn has_subquery(expr: &Expr) -> bool {

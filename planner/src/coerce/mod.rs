@@ -11,6 +11,7 @@ mod check;
 mod coarser;
 mod compared;
 mod depth;
+mod drawn;
 mod emitted;
 mod equal;
 mod frames;
@@ -41,6 +42,7 @@ pub(crate) use self::arithmetic::as_written;
 pub(crate) use self::chains::joined;
 pub(crate) use self::check::{check_constants, is_ambiguous};
 pub(crate) use self::compared::compares;
+pub(crate) use self::drawn::draws;
 use self::equal::Equality;
 pub(crate) use self::rows::{by_position, renamed_to, same_shape};
 use self::texts::Texts;
@@ -67,7 +69,7 @@ pub(crate) fn prepare(
     functions: &Registry,
 ) -> Result<LogicalPlan> {
     let plan = repeated::of_plan(literals::of_plan(plan)?)?;
-    let plan = walk(plan, &[&hoist::of_node], &[])?;
+    let plan = drawn::of_plan(walk(plan, &[&hoist::of_node], &[])?)?;
     let equality = Equality::new(functions)?;
     let plan = walk(
         plan,
@@ -110,6 +112,7 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
         &[],
         &[
             &|expr, _| Ok(arguments::of_expr(expr)),
+            &|expr, _| Ok(chains::with_one_coalesce(expr)),
             &|expr, schema| Ok(coarser::of_expr(expr, schema, &to_coarser)),
             &|expr, schema| Ok(maps::of_expr(expr, schema)),
             &|expr, schema| Ok(texts.of_expr(expr, schema)),

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use arrow::datatypes::DataType;
-use rainstorm_engine::function::{Arithmetic, CHECKED_CHAIN, Registry, WIDE_SUM, WRAPPING_SUM};
+use rainstorm_engine::function::{
+    Arithmetic, CHECKED_CHAIN, Registry, WIDE_SUM, WRAPPING_SUM, is_drawn,
+};
 use sqlparser::ast::{
     AccessExpr, CastKind, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, Ident, ObjectNamePart, Query, Spanned, Value, ValueWithSpan, VisitorMut,
@@ -23,10 +25,10 @@ use super::rewrite::{
 use super::scope::Scope;
 use super::tuples;
 use crate::catalog::FunctionDefinition;
-use crate::error::{SqlError, SqlErrorCode, counted, suggest};
+use crate::error::{SqlError, SqlErrorCode, counted, drawn_twice, suggest};
 use crate::parse::{interval, named_type};
 use crate::statement::ObjectKind;
-use crate::visit::visit_mut;
+use crate::visit::{visit_expressions, visit_mut};
 
 /// Windowing table functions, which are also the group windows of older Flink SQL.
 pub(super) const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
@@ -149,6 +151,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                 .or_else(|| interval::multiply(other)),
         };
         if let Some(rewritten) = rewritten {
+            self.resolver.no_draw_copied(expr, &rewritten);
             *expr = rewritten;
         }
         ControlFlow::Continue(())
@@ -244,6 +247,35 @@ impl Resolver<'_> {
         rewrite_call(function)?.map_err(|error| self.errors.push(error)).ok()
     }
 
+    /// Refuses an expression that stands for one with copies of its calls of RANDOM or UUID.
+    fn no_draw_copied(&mut self, written: &Expr, rewritten: &Expr) {
+        let given = self.draws(written);
+        if given == 0 {
+            return;
+        }
+        let definition = match written {
+            Expr::Function(call) => self.context.session.function(&call.name.to_string()),
+            _ => None,
+        };
+        let own = definition.map_or(0, |definition| self.draws(&definition.body));
+        let made = usize::from(matches!(written, Expr::Function(call) if is_rand_integer(call)));
+        if self.draws(rewritten) > given + own + made {
+            self.errors.push(drawn_twice(written.span()));
+        }
+    }
+
+    fn draws(&self, expr: &Expr) -> usize {
+        let mut count = 0;
+        let _ = visit_expressions(expr, |part| {
+            if let Expr::Function(call) = part {
+                let function = self.context.functions.scalar(&call.name.to_string());
+                count += usize::from(function.is_some_and(|function| is_drawn(&function)));
+            }
+            ControlFlow::<()>::Continue(())
+        });
+        count
+    }
+
     /// Returns what a call of a function that is written as an expression stands for.
     fn expand(&mut self, function: &Function) -> Option<Expr> {
         let [ObjectNamePart::Identifier(name)] = function.name.0.as_slice() else { return None };
@@ -285,6 +317,10 @@ pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
         || functions.aggregate(name).is_some()
         || functions.window(name).is_some()
         || special_functions().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+fn is_rand_integer(call: &Function) -> bool {
+    call.name.to_string().eq_ignore_ascii_case("rand_integer")
 }
 
 fn has_wildcard(arguments: &FunctionArguments) -> bool {

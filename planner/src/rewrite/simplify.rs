@@ -16,7 +16,10 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::simplify_expressions::{ExprSimplifier, SimplifyExpressions};
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use sqlparser::tokenizer::Span;
 
+use crate::coerce::draws;
+use crate::error::{drawn_twice, fail};
 use crate::visit::Rewrite;
 
 /// What stands for a list, before its number.
@@ -36,6 +39,20 @@ impl OptimizerRule for Simplify {
     }
 
     fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        let simplified = self.beside_lists(plan, config)?;
+        if simplified.transformed {
+            simplified.data.apply_expressions(draws_once)?;
+        }
+        Ok(simplified)
+    }
+}
+
+impl Simplify {
+    fn beside_lists(
         &self,
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
@@ -63,6 +80,15 @@ impl OptimizerRule for Simplify {
             Ok(Transformed::no(shown.data))
         })
     }
+}
+
+/// Refuses a call of RANDOM or UUID that has been copied, where it could not be made a column before.
+fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
+    let calls = draws(expr);
+    if calls.iter().enumerate().any(|(place, call)| calls[..place].contains(call)) {
+        return Err(fail(drawn_twice(Span::empty())));
+    }
+    Ok(TreeNodeRecursion::Continue)
 }
 
 /// Puts something in place of the lists of expressions that have several.
