@@ -171,7 +171,8 @@ fn is_number_of_days(milliseconds: &Expr, schema: &DFSchema) -> bool {
     else {
         return false;
     };
-    let Expr::Literal(factor, _) = right.as_ref() else { return false };
+    let Expr::Cast(Cast { expr: factor, .. }) = right.as_ref() else { return false };
+    let Expr::Literal(factor, _) = factor.as_ref() else { return false };
     let factor = factor.cast_to(&DataType::Int64);
     let is_days = matches!(factor, Ok(ScalarValue::Int64(Some(factor))) if factor % DAY_MS == 0);
     is_days && left.get_type(schema).is_ok_and(|number| number.is_integer())

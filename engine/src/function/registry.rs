@@ -39,8 +39,8 @@ pub struct Registry {
 pub fn registry(clock: &ClockRef) -> Registry {
     let mut expr_planners = SessionStateDefaults::default_expr_planners();
     expr_planners.push(Arc::new(LongQuotients));
-    expr_planners.push(Arc::new(IntervalArithmetic));
     expr_planners.push(Arc::new(Links));
+    expr_planners.push(Arc::new(IntervalArithmetic));
     let mut registry = Registry {
         scalar: BTreeMap::new(),
         aggregate: BTreeMap::new(),

@@ -85,7 +85,7 @@ fn with_operators(operators: &[Arithmetic], operands: &[Expr]) -> Expr {
     })
 }
 
-/// How many operators of floating point arithmetic are one call: what is nested is shipped within
+/// How many operators that need no check of ours are one call: what is nested is shipped within
 /// bounds. A few are faster by themselves.
 const LONG_CHAIN: usize = 16;
 
@@ -117,11 +117,12 @@ impl Walk<'_> {
                         data_type,
                     ));
                 }
-                if left_type.is_floating()
-                    && left_type == right_type
+                let are_floats = left_type.is_floating() && left_type == right_type;
+                let is_time = matches!(left_type, DataType::Timestamp(..) | DataType::Date32);
+                if (are_floats || (is_time && is_interval(&right)))
                     && let Some(symbol) = Arithmetic::of_symbol(op)
                 {
-                    return Ok((self.float_chain(symbol, left, right, inside)?, data_type));
+                    return Ok((self.long_chain(symbol, left, right, inside)?, data_type));
                 }
                 if let Some(arithmetic) = arithmetic {
                     let checked = self.chain(arithmetic, left, right)?;
@@ -217,8 +218,8 @@ impl Walk<'_> {
         self.chain_of(&operators, call.args.into_iter().chain([right]))
     }
 
-    /// Makes one call of floating point arithmetic that is no longer a short chain.
-    fn float_chain(
+    /// Makes one call of floating point arithmetic, or of intervals that move a time, that is no longer a short chain.
+    fn long_chain(
         &self,
         last: Arithmetic,
         left: Expr,
@@ -234,8 +235,9 @@ impl Walk<'_> {
             return self.chain(last, left, right).map(Transformed::yes);
         }
         let (mut operators, mut first) = (vec![last], &left);
-        while let Some((inner, arithmetic, _)) = operation(first)
+        while let Some((inner, arithmetic, operand)) = operation(first)
             && arithmetic.chains_with(last)
+            && is_interval(operand) == is_interval(&right)
         {
             operators.push(arithmetic);
             first = inner;
@@ -295,6 +297,10 @@ fn operation(expr: &Expr) -> Option<(&Expr, Arithmetic, &Expr)> {
         }
         _ => None,
     }
+}
+
+fn is_interval(expr: &Expr) -> bool {
+    matches!(expr, Expr::Literal(ScalarValue::IntervalMonthDayNano(_), _))
 }
 
 fn is_operation(expr: &Expr) -> bool {

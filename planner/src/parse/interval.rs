@@ -177,19 +177,21 @@ pub(crate) fn of_parts(parts: IntervalMonthDayNano, span: Span) -> Expr {
 fn duration(number: &Expr, length: IntervalMonthDayNano) -> Option<Expr> {
     let milliseconds = interval_ms(&ScalarValue::IntervalMonthDayNano(Some(length)))?;
     let value = |value: Value| Expr::Value(value.with_span(Span::empty()));
-    let factor = value(Value::Number(milliseconds.to_string(), false));
+    let as_bigint = |expr| Expr::Cast {
+        kind: CastKind::Cast,
+        expr: Box::new(expr),
+        data_type: named_type(&DataType::Int64),
+        array: false,
+        format: None,
+    };
+    // As an INT it would hold the milliseconds of 24 days.
+    let factor = as_bigint(value(Value::Number(milliseconds.to_string(), false)));
     let product = Expr::BinaryOp {
         left: Box::new(Expr::Nested(Box::new(number.clone()))),
         op: BinaryOperator::Multiply,
         right: Box::new(factor),
     };
-    let whole = Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(Expr::Nested(Box::new(product))),
-        data_type: named_type(&DataType::Int64),
-        array: false,
-        format: None,
-    };
+    let whole = as_bigint(Expr::Nested(Box::new(product)));
     let unit = value(Value::SingleQuotedString("Duration(Millisecond)".to_owned()));
     Some(call("arrow_cast", vec![whole, unit], Span::empty()))
 }

@@ -13,6 +13,7 @@ use sqlparser::tokenizer::Span;
 use super::expression::plain_arguments;
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::parse::call;
+use crate::parse::interval::multiply;
 use crate::parse::snippet;
 
 /// Names of the functions that become other expressions, each with its number of arguments.
@@ -194,7 +195,7 @@ fn extract(field: DateTimeField, expr: Expr) -> Expr {
 /// Units of TIMESTAMPADD.
 const UNITS: &[&str] = &["SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "QUARTER", "YEAR"];
 
-/// TIMESTAMPADD(unit, number, time): the number is a literal, since it becomes an interval.
+/// TIMESTAMPADD(unit, number, time) adds so many intervals of the unit.
 fn timestamp_add(unit: &Expr, number: Expr, time: Expr, span: Span) -> Result<Expr, SqlError> {
     let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(unit), .. }) = unit else {
         let message = "TIMESTAMPADD takes a unit such as SECOND";
@@ -206,19 +207,22 @@ fn timestamp_add(unit: &Expr, number: Expr, time: Expr, span: Span) -> Result<Ex
         let units = format!("it takes {}", UNITS.join(", "));
         return Err(error.with_help(units).with_suggestion(suggest(unit, UNITS.iter().copied())));
     }
-    let (digits, op) = match number {
-        Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) => {
-            (digits, BinaryOperator::Plus)
-        }
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match *expr {
-            Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) => {
-                (digits, BinaryOperator::Minus)
-            }
-            _ => return Err(not_literal(span)),
-        },
-        _ => return Err(not_literal(span)),
+    let (op, magnitude) = match &number {
+        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => (BinaryOperator::Minus, &**expr),
+        other => (BinaryOperator::Plus, other),
     };
-    Ok(binary(time, op, interval(&format!("{digits} {unit}"), span)))
+    let length =
+        if let Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) = magnitude {
+            interval(&format!("{digits} {unit}"), span)
+        } else {
+            let one =
+                if unit.eq_ignore_ascii_case("quarter") { "3 MONTH" } else { &format!("1 {unit}") };
+            let (left, right) =
+                (Box::new(Expr::Nested(magnitude.clone().into())), Box::new(interval(one, span)));
+            let product = Expr::BinaryOp { left, op: BinaryOperator::Multiply, right };
+            multiply(&product).unwrap_or(product)
+        };
+    Ok(binary(time, op, length))
 }
 
 pub(super) fn interval(value: &str, span: Span) -> Expr {
@@ -229,10 +233,4 @@ pub(super) fn interval(value: &str, span: Span) -> Expr {
         last_field: None,
         fractional_seconds_precision: None,
     })
-}
-
-fn not_literal(span: Span) -> SqlError {
-    let message = "TIMESTAMPADD with a number that is not a literal is not supported";
-    SqlError::at(SqlErrorCode::Unsupported, span, message)
-        .with_help("add an interval, as in time + x * INTERVAL '1' SECOND")
 }

@@ -38,7 +38,10 @@ impl ExprPlanner for Links {
             let data_type = expr.left.get_type(schema);
             let link = Link::of(&expr.left).call(vec![expr.left]);
             expr.left = match data_type {
-                Ok(same) if same.is_string() || matches!(same, DataType::Timestamp(..)) => {
+                Ok(same)
+                    if same.is_string()
+                        || matches!(same, DataType::Timestamp(..) | DataType::Date32) =>
+                {
                     Expr::Cast(Cast::new(Box::new(link), same))
                 }
                 // Numbers get their types later.

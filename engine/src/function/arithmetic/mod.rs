@@ -164,15 +164,15 @@ fn step(
     let data_type = left.data_type();
     if is_decimal(&data_type) {
         decimals::compute(arithmetic, left, right, number_rows)
-    } else if data_type.is_floating() {
-        floats(arithmetic, left, right)
+    } else if data_type.is_floating() || data_type.is_temporal() {
+        as_arrow(arithmetic, left, right)
     } else {
         integers::compute(arithmetic, left, right, &data_type)
     }
 }
 
-/// Computes one operation of floating point numbers, as IEEE 754 has it.
-fn floats(
+/// Computes one operation of floating point numbers, as IEEE 754 has it, or moves a time by the calendar.
+fn as_arrow(
     arithmetic: Arithmetic,
     left: &ColumnarValue,
     right: &ColumnarValue,
