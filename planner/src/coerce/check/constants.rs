@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::Schema;
+use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
@@ -89,7 +89,7 @@ pub(super) fn options_of_functions(expr: &Expr, schema: &DFSchema) -> Result<()>
             let mut call = call.clone();
             for argument in &mut call.args {
                 if !matches!(argument, Expr::Literal(..)) {
-                    let value = ScalarValue::new_default(&argument.get_type(schema)?)?;
+                    let value = harmless(call.func.name(), &argument.get_type(schema)?)?;
                     *argument = Expr::Literal(value, None);
                 }
             }
@@ -98,6 +98,17 @@ pub(super) fn options_of_functions(expr: &Expr, schema: &DFSchema) -> Result<()>
         Ok(TreeNodeRecursion::Continue)
     })
     .map(drop)
+}
+
+/// Returns a value that a function takes wherever it takes its type: as a position, and as flags.
+fn harmless(function: &str, data_type: &DataType) -> Result<ScalarValue> {
+    if data_type.is_integer() {
+        ScalarValue::new_one(data_type)
+    } else if data_type.is_string() && function.starts_with("regexp_") {
+        ScalarValue::from("i").cast_to(data_type)
+    } else {
+        ScalarValue::new_default(data_type)
+    }
 }
 
 /// Creates every aggregate function, which is where they look at their constants.
