@@ -3,13 +3,16 @@
 use datafusion::common::Column;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Aggregate, Expr, ExprFunctionExt, LogicalPlanBuilder, ident, lit};
+use datafusion::logical_expr::{
+    Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, ident, lit,
+};
 use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
 mod windows;
 
 pub(super) use self::windows::fire_once;
+use crate::stream::{TopN, node_of};
 
 const COPIES: &str = "copies of the row";
 const AGE: &str = "age of the change";
@@ -46,6 +49,16 @@ fn standing(
 /// Tells whether an aggregation is that of [`rows`].
 pub(crate) fn counts_copies(aggregate: &Aggregate) -> bool {
     aggregate.schema.has_column_with_unqualified_name(COPIES)
+}
+
+/// Tells whether a node is the one that makes rows of a table's lines, which Flink calls ChangelogNormalize.
+pub(crate) fn normalizes(plan: &LogicalPlan) -> bool {
+    let is_place = |expr: &Expr| ORDER_COLUMNS.contains(&expr.qualified_name().1.as_str());
+    match plan {
+        LogicalPlan::Aggregate(sum) => counts_copies(sum),
+        other => node_of::<TopN>(other)
+            .is_some_and(|top| top.order_by.iter().any(|it| is_place(&it.expr))),
+    }
 }
 
 /// Returns the rows that stand after all upserts: the last line of each key, unless it is a deletion. Lines say where

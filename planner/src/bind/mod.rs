@@ -31,7 +31,7 @@ use datafusion::sql::planner::{PlannerContext, SqlToRel};
 use rainstorm_engine::function::{Registry, WITH_ORDINALITY, WRAPPING_SUM, function_of_call};
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
-pub(crate) use self::changelog::counts_copies;
+pub(crate) use self::changelog::{counts_copies, normalizes};
 use self::relation::PlannedRelation;
 use crate::catalog::{
     CatalogTable, Column as TableColumn, ColumnKind, Relation, TableDefinition, ViewDefinition,

@@ -11,6 +11,7 @@ use rainstorm_engine::graph::{
 };
 use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
 
+use crate::bind::normalizes;
 use crate::coerce::as_written;
 use crate::stream::{Derived, OutputWatermark, State};
 use crate::visit::Rewrite;
@@ -48,7 +49,7 @@ fn properties_text(node: &Derived<'_>) -> String {
     let schema = node.plan.schema();
     let names = |columns: &[usize]| list(columns.iter().map(|at| schema.field(*at).name().clone()));
     let known = &node.properties;
-    let mut parts = Vec::new();
+    let mut parts = Vec::from_iter(normalizes(node.plan).then(|| "ChangelogNormalize".to_owned()));
     if known.changes == ChangelogMode::Retract {
         parts.push(match known.upsert_keys.first() {
             None => "updating".to_owned(),

@@ -528,3 +528,24 @@ fn operators_have_the_ids_that_checkpoints_know() {
     }
     insta::assert_snapshot!(ids);
 }
+
+#[test]
+fn what_is_done_to_changelogs_has_the_names_that_flink_gives_it() {
+    let table = |name: &str, key: &str, mode: &str| {
+        format!(
+            "CREATE TABLE {name} (k INT, v INT, PRIMARY KEY ({key}) NOT ENFORCED) WITH (
+               'connector' = 'filesystem', 'path' = 'file:///{name}', 'format' = 'csv',
+               'source.monitor-interval' = '1 s', 'changelog.column' = 'op', 'changelog.mode' = '{mode}');"
+        )
+    };
+    for mode in ["all", "upsert"] {
+        let tables = table("a", "k", mode) + &table("b", "v", "upsert");
+        let steps = plan(&format!("{tables} EXPLAIN INSERT INTO b SELECT * FROM a;"), 1).unwrap();
+        let Some(Step::Rows(rows)) = steps.last() else { panic!("rows") };
+        let text =
+            arrow::util::pretty::pretty_format_batches(&[(*rows).clone()]).unwrap().to_string();
+        for name in ["ChangelogNormalize", "UpsertMaterialize"] {
+            assert_eq!(text.matches(name).count(), 1, "{text}");
+        }
+    }
+}

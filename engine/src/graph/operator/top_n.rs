@@ -96,7 +96,8 @@ impl Spec for TopNSpec {
         let count = self.last.saturating_sub(self.offset);
         let (keys, order) =
             (list(names(&self.keys, &inputs[0])), explain_order(&self.order_by, &inputs[0]));
-        format!("keys [{keys}], {count}{after} of [{order}]{name}{numbered}{how}")
+        let role = if self.expects_one { "; UpsertMaterialize" } else { "" };
+        format!("keys [{keys}], {count}{after} of [{order}]{name}{numbered}{how}{role}")
     }
 
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
