@@ -14,8 +14,8 @@ use crate::time::TimestampMs;
 
 const NAME: &str = "clock";
 const VERSION: u16 = 1;
-/// Windows that are shorter than this end several at a time: each look sends a watermark.
-const LOOK_INTERVAL_MS_MIN: i64 = 10;
+/// Windows of a millisecond, which only tell when rows came, end so many at a time: each look sends a watermark.
+const INSTANTS_PER_LOOK: i64 = 10;
 
 /// How far the clock has got for an operator that puts rows into windows of processing time.
 ///
@@ -51,7 +51,8 @@ impl WindowClock {
     pub(super) fn next_timer(&self) -> TimestampMs {
         if self.looked {
             let slice = self.window.slice(self.passed.saturating_add(1));
-            slice.end.max(slice.start.saturating_add(LOOK_INTERVAL_MS_MIN))
+            let is_instant = slice.end - slice.start == 1;
+            if is_instant { slice.start.saturating_add(INSTANTS_PER_LOOK) } else { slice.end }
         } else {
             TimestampMs::MIN
         }

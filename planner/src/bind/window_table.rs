@@ -1,5 +1,7 @@
 //! `TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL …))` and its relatives.
 
+mod session;
+
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, TableReference};
@@ -7,7 +9,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
-use datafusion::logical_expr::{Expr, LogicalPlan, builder::project, ident};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use rainstorm_engine::graph::Window;
 use sqlparser::ast::{
     Expr as SqlExpr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
@@ -20,8 +22,8 @@ use crate::hint;
 use crate::interval::interval_ms;
 use crate::parse::PARTITION;
 use crate::stream::{
-    Domain, SessionTable, TimeColumn, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable,
-    is_updated, node_of, plan_of, time_of, times_of, unaliased,
+    Domain, TimeColumn, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable, is_updated, node_of,
+    plan_of, time_of, times_of, unaliased,
 };
 
 /// Plans windowing table functions, with `TABLE(…)` around them or not, with `TABLE` and
@@ -121,38 +123,6 @@ impl Call {
         self.check(&window)?;
         self.check_names(&input)?;
         Ok(plan_of(WindowTable::try_new(input, window, time.map(Expr::Column))?))
-    }
-
-    /// Plans SESSION, whose windows are cut by the rows of each key.
-    fn sessions(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
-        let input = self.input(context)?;
-        let (time, domain) = self.time(&input)?;
-        self.check_kind(domain == Domain::Event)?;
-        let Some(gap) = self.argument("GAP")? else {
-            return Err(self.wrong("SESSION lacks GAP".to_owned()));
-        };
-        let gap_ms = milliseconds(gap, context)?;
-        if gap_ms <= 0 {
-            return Err(self.wrong("SESSION needs a positive length of time".to_owned()));
-        }
-        self.check_names(&input)?;
-        let key = |key: &SqlExpr| {
-            let names = match key {
-                SqlExpr::Identifier(name) => std::slice::from_ref(name),
-                SqlExpr::CompoundIdentifier(names) => names.as_slice(),
-                other => {
-                    let message = format!("GROUP BY {other} beside SESSION is not supported");
-                    let help = "compute it in a subquery and group by its column";
-                    return Err(fail(unsupported(other.span(), message).with_help(help)));
-                }
-            };
-            Ok(Expr::Column(resolve(input.schema(), names)?))
-        };
-        let keys = self.keys().iter().map(key).collect::<Result<_>>()?;
-        match time {
-            Some(time) => SessionTable::try_new(input, keys, time.into(), gap_ms).map(plan_of),
-            None => sessions_of_arrival(input, keys, gap_ms),
-        }
     }
 
     /// Returns what rows are divided by: PARTITION BY, or the other keys of GROUP BY.
@@ -389,17 +359,6 @@ impl Call {
     }
 }
 
-/// Cuts sessions by the millisecond in which each row comes, which is the time of a window that short.
-fn sessions_of_arrival(input: LogicalPlan, keys: Vec<Expr>, gap_ms: i64) -> Result<LogicalPlan> {
-    const ARRIVAL: &str = "time of arrival";
-    let columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();
-    let instants = WindowTable::try_new(input, Window::Tumble { size_ms: 1, offset_ms: 0 }, None)?;
-    let [.., time] = WINDOW_COLUMNS.map(ident);
-    let timed = project(plan_of(instants), columns.iter().cloned().chain([time.alias(ARRIVAL)]))?;
-    let sessions = SessionTable::try_new(timed, keys, ident(ARRIVAL), gap_ms)?;
-    project(plan_of(sessions), columns.into_iter().chain(WINDOW_COLUMNS.map(ident)))
-}
-
 /// Says what makes a column of this name a time, or why it is one no more.
 fn no_time(input: &LogicalPlan, column: &str) -> String {
     let is_its = |plan: &LogicalPlan| {
@@ -412,7 +371,10 @@ fn no_time(input: &LogicalPlan, column: &str) -> String {
                 nor behind an aggregation"
             .to_owned();
     }
-    format!("declare WATERMARK FOR {column} in CREATE TABLE, or a column AS PROCTIME()")
+    let is_joined = input.exists(|plan| Ok(matches!(plan, LogicalPlan::Join(_)))).unwrap_or(false);
+    let but =
+        if is_joined { "; a join that looks a time up or may lack it makes it none" } else { "" };
+    format!("declare WATERMARK FOR {column} in CREATE TABLE, or a column AS PROCTIME(){but}")
 }
 
 /// Returns whose time it is, where windows can be cut by a column of this time. Of a window only its
