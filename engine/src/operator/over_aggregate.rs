@@ -20,6 +20,7 @@ use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCal
 use crate::state::pages::{Pages, Place};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
+use crate::wording::aggregate_sql;
 use crate::{Error, Result};
 
 /// Keeps the rows of each key in order, and passes them on with what DataFusion's functions say of them.
@@ -125,8 +126,9 @@ impl OverAggregate {
         let rows = self.groups.decode(&vec![id; places.len()], &places)?;
         let results = self.calls.iter().zip(&self.spec.calls).map(|(expr, call)| {
             let result = expr.evaluate(&rows);
-            let result = result
-                .map_err(|error| Error::compute(format!("compute {}", call.output.name()), error));
+            let name = || aggregate_sql(call.function.name(), &call.args);
+            let result =
+                result.map_err(|error| Error::compute(format!("compute {}", name()), error));
             conform(result?, &call.output)
         });
         let results = results.collect::<Result<Vec<_>>>()?;

@@ -42,6 +42,11 @@ pub(super) const KNOWN: &[(&str, Ours<String>)] = &[
     ("Overflow happened on FACTORIAL({})", Words("FACTORIAL({0r}) does not fit BIGINT")),
     ("Signed integer overflow in {}", Words("{0r} does not fit BIGINT")),
     ("Arithmetic Overflow in AvgAccumulator", Words("the sum of an AVG has too many digits")),
+    ("rounded value exceeds precision {}:", Words("the rounded value has more than {0r} digits")),
+    (
+        "to {}: converted value exceeds the representable",
+        Words("the time is too far from 1970 for a {0}"),
+    ),
     (
         "{} is too large to store in a Decimal{} of precision {}. Max",
         Words("{0r} does not fit a DECIMAL of {2r} digits"),

@@ -19,6 +19,14 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("SELECT CAST('a' AS DECIMAL(10, 2))", "cannot cast 'a' to DECIMAL"),
     ("SELECT CAST(1234.5 AS DECIMAL(4, 2))", "1234.50 does not fit a DECIMAL of 4 digits"),
     ("SELECT CAST(-1234.5 AS DECIMAL(4, 2))", "-1234.50 does not fit a DECIMAL of 4 digits"),
+    (
+        "SELECT ROUND(CAST(REPEAT('9', 38) AS DECIMAL(38, 0)), -1)",
+        "the rounded value has more than 38 digits",
+    ),
+    (
+        "SELECT CAST(ARROW_CAST(253402214400000, 'Timestamp(ms)') AS TIMESTAMP(9))",
+        "the time is too far from 1970 for a TIMESTAMP(9)",
+    ),
     ("SELECT ABS(CAST(-128 AS TINYINT))", "ABS(-128) does not fit TINYINT"),
     ("SELECT CEIL(CAST(9.5 AS DECIMAL(2, 1)))", "the result of CEIL has too many digits"),
     (
