@@ -11,7 +11,8 @@ use rainstorm_engine::connector::print;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
-    CancelJobRequest, ExecuteEvent, ExecuteRequest, Failed, JobStarted, Progress, RowsStarted,
+    CancelJobRequest, ExecuteEvent, ExecuteRequest, Failed, Job, JobStarted, ListJobsRequest,
+    Progress, RowsStarted,
 };
 use tonic::{Status, Streaming};
 
@@ -100,6 +101,17 @@ impl Screen {
     /// Sets the command that goes on where jobs were stopped.
     pub(crate) fn go_on_with(&mut self, command: String) {
         self.go_on_with = Some(command);
+    }
+
+    /// Takes note of checkpoints that came after the last news.
+    fn note_checkpoints(&mut self, jobs: &[Job]) {
+        for Job { id, epoch, .. } in jobs.iter().filter(|job| job.epoch > 0) {
+            let news = self.news.iter_mut().filter(|news| news.job_id == *id);
+            let kept = self.restorable.iter_mut().filter(|kept| kept.job == *id);
+            let known =
+                news.map(|news| &mut news.epoch).chain(kept.map(|kept| &mut kept.kept_epoch));
+            known.for_each(|known| *known = *epoch);
+        }
     }
 
     /// Tells how to go on with what did not finish, where a checkpoint of it is kept.
@@ -234,7 +246,7 @@ pub(crate) async fn execute(
         Ok(Outcome::Cancelled) => {
             complain("cancelling\n");
             tokio::select! {
-                () = cancel_jobs(client, &screen.jobs) => {}
+                ended = cancel_jobs(client, &screen.jobs) => screen.note_checkpoints(&ended),
                 () = operation.interrupted_again() => {}
             }
             complain(&(screen.losses() + &screen.way_on()));
@@ -255,11 +267,13 @@ pub(crate) async fn execute(
     }
 }
 
-/// Returns when the jobs have stopped. One that cannot be cancelled has ended already.
-async fn cancel_jobs(client: &mut ClientClient<Connection>, jobs: &[String]) {
+/// Returns all jobs as they are once these have stopped. One that cannot be cancelled has ended already.
+async fn cancel_jobs(client: &mut ClientClient<Connection>, jobs: &[String]) -> Vec<Job> {
     for job_id in jobs {
         let _ = client.cancel_job(CancelJobRequest { job_id: job_id.clone() }).await;
     }
+    let listed = client.list_jobs(ListJobsRequest::default()).await;
+    listed.map(|reply| reply.into_inner().jobs).unwrap_or_default()
 }
 
 fn lost(address: &str, status: &Status) -> io::Error {
