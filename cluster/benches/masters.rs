@@ -26,6 +26,10 @@ use tokio::process::{Child, Command};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
+/// Clients are the program, which has this one.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rainstorm");
 static CONTENT: [u8; 4096] = [7; 4096];
 /// Writes of which the median is taken.

@@ -83,7 +83,8 @@ pub(crate) struct Work {
     pub(crate) entries: Vec<Entry>,
     /// To be sent once all of that is saved.
     pub(crate) promises: Vec<(Uuid, Message)>,
-    /// They are decided, and follow those of the time before.
+    /// They are decided, and follow those of the time before. This node has saved them, so they need not wait for
+    /// what stands above.
     pub(crate) decided: Vec<Entry>,
     /// Reads, by their numbers, that can be answered when all up to an entry has been taken in.
     pub(crate) reads: Vec<(u64, Index)>,

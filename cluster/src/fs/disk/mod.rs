@@ -54,6 +54,8 @@ pub(crate) trait Disk: Debug + Send + Sync {
 pub(crate) trait DiskFile: Write + Debug + Send {
     fn truncate(&mut self, length: u64) -> io::Result<()>;
     fn sync(&mut self) -> io::Result<()>;
+    /// Says that so many bytes from its start are synced and will not be read: their memory serves the next ones.
+    fn uncache(&mut self, bytes: u64);
 }
 
 impl dyn Disk {

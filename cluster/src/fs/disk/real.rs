@@ -102,4 +102,14 @@ impl DiskFile for RealFile {
     fn sync(&mut self) -> io::Result<()> {
         self.file.sync_data()
     }
+
+    #[cfg(target_os = "linux")]
+    fn uncache(&mut self, bytes: u64) {
+        // It is advice.
+        let _ =
+            rustix::fs::fadvise(&self.file, 0, bytes.try_into().ok(), rustix::fs::Advice::DontNeed);
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn uncache(&mut self, _bytes: u64) {}
 }

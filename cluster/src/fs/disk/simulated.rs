@@ -272,6 +272,8 @@ impl DiskFile for SimulatedFile {
         synced.clone_from(bytes);
         Ok(())
     }
+
+    fn uncache(&mut self, _bytes: u64) {}
 }
 
 #[test]

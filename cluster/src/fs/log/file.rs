@@ -13,6 +13,9 @@ use crate::fs::error::{FsError, Result};
 /// Frames are gathered to no more than this, so the log is rotated long before offsets overflow.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
 
+/// So much of a log stays in the kernel's cache at most. It is read at the next start only.
+const CACHED_BYTES: u64 = 512 << 10;
+
 /// A file beside the log that takes room on the disk, so that a full one can be freed: removing
 /// files has to be logged as well.
 const RESERVE_FILE: &str = "reserve";
@@ -108,7 +111,11 @@ impl Log {
         self.file.sync().map_err(|error| {
             AppendError::Unknown(FsError::io(format!("sync {}", self.path.display()))(error))
         })?;
+        let before = self.length;
         self.length += self.buffer.len() as u64;
+        if before / CACHED_BYTES < self.length / CACHED_BYTES {
+            self.file.uncache(self.length - self.length % CACHED_BYTES);
+        }
         self.next_sequence += 1;
         Ok(())
     }

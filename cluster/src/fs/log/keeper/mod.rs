@@ -267,8 +267,12 @@ impl Keeper {
                 self.give_up(&FsError::Failed { reason: reason.to_owned() });
                 break;
             }
-            let Work { messages, ballot, entries, promises, decided, reads, fetch, .. } = work;
+            let Work { messages, ballot, entries, promises, mut decided, reads, fetch, .. } = work;
             self.send(messages);
+            if self.raft.leads() {
+                // They are saved already, and their clients need not wait for the disk once more.
+                decided.drain(..).for_each(|entry| self.apply(entry));
+            }
             if ballot.is_some() || !entries.is_empty() {
                 match self.journal.save(ballot, &entries) {
                     Ok(()) => self.raft.saved(self.clock.instant()),
