@@ -424,10 +424,10 @@ async fn a_repeated_request_is_applied_once_and_a_write_without_its_commit_never
         futures::stream::iter(parts.collect::<Vec<_>>())
     };
     let mut client = remote.client();
-    client.put(parts(false)).await.unwrap_err();
+    let mut put = async |commit| client.put(parts(commit)).await?.into_inner().message().await;
+    put(false).await.unwrap_err();
     assert!(fs.info("once").is_err());
-    let first = client.put(parts(true)).await.unwrap().into_inner();
-    let second = client.put(parts(true)).await.unwrap().into_inner();
+    let (first, second) = (put(true).await.unwrap().unwrap(), put(true).await.unwrap().unwrap());
     assert_eq!(first, second);
 }
 

@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::chunks::service::chunk_id;
 use super::chunks::wire::epoch_to_wire;
 use super::client::attributes;
+use super::client::puts::PUTS_PAUSE_MAX;
 use super::client::store::{SdfsStore, check_path};
 use super::client::wire::{
     attributes_from_proto, attributes_to_proto, change_to_proto, get_from_proto, info_to_proto,
@@ -55,39 +56,25 @@ impl FilesServer {
 
 #[tonic::async_trait]
 impl Files for FilesServer {
+    type PutStream = Replies<proto::PutReply>;
+
     async fn put(
         &self,
         request: Request<Streaming<proto::PutRequest>>,
-    ) -> Result<Response<proto::PutReply>, Status> {
+    ) -> Result<Response<Self::PutStream>, Status> {
         let mut parts = request.into_inner();
         let first = self.next_part(&mut parts, PUT_STALL_MAX).await?;
-        let Some(proto::put_request::Part::Header(header)) = first else {
-            return Err(Status::invalid_argument("a write starts with its header"));
+        let next = |(server, mut parts, first): (Self, _, Option<_>)| async move {
+            // A write that is on its way just then finds the call ended, and is sent again.
+            let header = match first {
+                None => server.next_part(&mut parts, PUTS_PAUSE_MAX).await.unwrap_or_default(),
+                first => first,
+            };
+            let Some(header) = header else { return Ok(None) };
+            Ok(Some((server.put_one(header, &mut parts).await?, (server, parts, None))))
         };
-        if let Some(size) = header.size {
-            self.fs.check_space(size).map_err(fs_status)?;
-        }
-        let stall_max = if header.size.is_some() { PUT_STALL_MAX } else { UPLOAD_STALL_MAX };
-        let target = put_target(header)?;
-        let mut upload = self.fs.upload(target.clone());
-        let staged = loop {
-            match self.next_part(&mut parts, stall_max).await? {
-                Some(proto::put_request::Part::Data(bytes)) => store(&mut upload, bytes).await?,
-                Some(proto::put_request::Part::Commit(commit)) => break commit.chunks,
-                Some(proto::put_request::Part::Header(_)) => {
-                    return Err(Status::invalid_argument("a write has one header"));
-                }
-                None => return Err(Status::cancelled("the write ended before its commit")),
-            }
-        };
-        let staged = ChunkList::from_proto(&staged, false).map_err(fs_status)?.chunks;
-        let etag = if staged.is_empty() {
-            upload.complete().await
-        } else {
-            Box::pin(self.fs.put_staged(target, staged.into())).await
-        };
-        let etag = etag.map_err(fs_status)?;
-        Ok(Response::new(proto::PutReply { etag: etag_text(etag) }))
+        let replies = stream::try_unfold((self.clone(), parts, first), next);
+        Ok(Response::new(replies.boxed()))
     }
 
     type GetStream = Replies<proto::GetReply>;
@@ -276,6 +263,40 @@ impl Files for FilesServer {
 }
 
 impl FilesServer {
+    async fn put_one(
+        &self,
+        first: proto::put_request::Part,
+        parts: &mut Streaming<proto::PutRequest>,
+    ) -> Result<proto::PutReply, Status> {
+        let proto::put_request::Part::Header(header) = first else {
+            return Err(Status::invalid_argument("a write starts with its header"));
+        };
+        if let Some(size) = header.size {
+            self.fs.check_space(size).map_err(fs_status)?;
+        }
+        let stall_max = if header.size.is_some() { PUT_STALL_MAX } else { UPLOAD_STALL_MAX };
+        let target = put_target(header)?;
+        let mut upload = self.fs.upload(target.clone());
+        let staged = loop {
+            match self.next_part(parts, stall_max).await? {
+                Some(proto::put_request::Part::Data(bytes)) => store(&mut upload, bytes).await?,
+                Some(proto::put_request::Part::Commit(commit)) => break commit.chunks,
+                Some(proto::put_request::Part::Header(_)) => {
+                    return Err(Status::invalid_argument("a write has one header"));
+                }
+                None => return Err(Status::cancelled("the write ended before its commit")),
+            }
+        };
+        let staged = ChunkList::from_proto(&staged, false).map_err(fs_status)?.chunks;
+        let etag = if staged.is_empty() {
+            upload.complete().await
+        } else {
+            Box::pin(self.fs.put_staged(target, staged.into())).await
+        };
+        let etag = etag.map_err(fs_status)?;
+        Ok(proto::PutReply { etag: etag_text(etag) })
+    }
+
     async fn copy_or_move(
         &self,
         request: proto::CopyRequest,

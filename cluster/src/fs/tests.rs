@@ -210,8 +210,9 @@ async fn a_stalled_put_expires_and_its_chunks_are_collected() {
     let parts = [Part::Header(header), half.clone(), half]
         .map(|part| proto::PutRequest { part: Some(part) });
     let mut client = serve(fs.clone()).await.client();
-    let put =
-        tokio::spawn(async move { client.put(stream::iter(parts).chain(stream::pending())).await });
+    let mut replies =
+        client.put(stream::iter(parts).chain(stream::pending())).await.unwrap().into_inner();
+    let put = tokio::spawn(async move { replies.message().await });
     while chunks_left(&fs).await == 0 {}
     while !put.is_finished() {
         clock.advance_to(clock.now_ms() + 60_000);
@@ -219,6 +220,26 @@ async fn a_stalled_put_expires_and_its_chunks_are_collected() {
     }
     assert_eq!(put.await.unwrap().unwrap_err().code(), tonic::Code::DeadlineExceeded);
     assert_eq!(chunks_left(&fs).await, 0);
+}
+
+#[tokio::test]
+async fn a_write_is_sent_again_whose_call_has_ended_and_a_refused_one_ends_no_other() {
+    let clock = Arc::new(SimulatedClock::new(0));
+    let config = Config { clock: clock.clone(), ..config(&SimulatedDisk::default()) };
+    let fs = Sdfs::open(config).await.unwrap();
+    let remote = serve(fs.clone()).await;
+    for number in 0..20 {
+        let path = Path::from(number.to_string());
+        let create = || remote.put_opts(&path, "x".into(), object_store::PutMode::Create.into());
+        create().await.unwrap();
+        if number % 5 == 0 {
+            assert!(matches!(create().await, Err(object_store::Error::AlreadyExists { .. })));
+        }
+        // By the node's clock the pause is over, and by the client's it has just begun.
+        clock.advance_to(clock.now_ms() + 1_000 * (number % 2));
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(files(&fs).await.len(), 20);
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ mod direct;
 mod lease;
 mod listing;
 pub(crate) mod multipart;
+pub(crate) mod puts;
 pub(crate) mod remote;
 pub(crate) mod routed;
 pub(crate) mod store;

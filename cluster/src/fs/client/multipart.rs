@@ -14,6 +14,7 @@ use rainstorm_proto::files as proto;
 use rainstorm_proto::files::put_request::Part;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
+use tonic::Response;
 
 use super::remote::{RemoteStore, bad_answer, etag_of};
 use crate::fs::chunks::holders::CONCURRENT_CHUNKS;
@@ -138,10 +139,9 @@ impl MultipartUpload for RemoteUpload {
         parts.insert(0, Part::Header(self.header.clone()));
         let parts: Vec<_> =
             parts.into_iter().map(|part| proto::PutRequest { part: Some(part) }).collect();
-        let put = self.store.ask(|mut client| {
-            let parts = stream::iter(parts.clone());
-            async move { client.put(parts).await }
-        });
+        let RemoteStore { route, puts, .. } = &self.store;
+        let put =
+            self.store.ask(|client| puts.put(route.get().0, client, &parts).map_ok(Response::new));
         match put.await {
             Ok(reply) => Ok(PutResult { e_tag: Some(reply.etag), version: None }),
             Err(failed) => self.store.settle(&self.path, &etag_of(&self.header), &failed).await,

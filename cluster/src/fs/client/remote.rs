@@ -21,6 +21,7 @@ use tonic::{Response, Status};
 use super::attributes;
 use super::direct::Ring;
 use super::multipart::RemoteUpload;
+use super::puts::PutCalls;
 use super::store::meta;
 use super::wire::{
     attributes_to_proto, error, get_to_proto, info_from_proto, is_transient, outcome_unknown,
@@ -48,6 +49,7 @@ const INDEX_LIFETIME: Duration = Duration::from_secs(1);
 pub struct RemoteStore {
     pub(super) route: Route,
     pub(super) ring: Arc<Ring>,
+    pub(super) puts: Arc<PutCalls>,
     /// An index that the log has reached, and when that was asked.
     known_index: Arc<Mutex<(u64, Instant)>>,
 }
@@ -79,7 +81,12 @@ impl RemoteStore {
     #[must_use]
     pub fn new(route: Route) -> Self {
         let ring = Arc::new(Ring::of_client(route.caller().clone()));
-        Self { route, ring, known_index: Arc::new(Mutex::new((0, Instant::MIN))) }
+        Self {
+            route,
+            ring,
+            puts: Arc::default(),
+            known_index: Arc::new(Mutex::new((0, Instant::MIN))),
+        }
     }
 
     /// Has it use the disk, the cache and the connections of a node.
