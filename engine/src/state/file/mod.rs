@@ -13,6 +13,7 @@
 
 mod block;
 mod index;
+mod narrow;
 mod read;
 mod write;
 

@@ -8,6 +8,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::index::{self, Entry};
+use super::narrow::widen;
 use super::{HEADER_BYTES, block};
 use crate::state::StateTable;
 use crate::{Error, OperatorId, Result};
@@ -108,6 +109,7 @@ fn decode_table(entry: Entry, block: &[u8]) -> Result<(OperatorId, StateTable), 
         return Err(format!("a block of table {} is damaged", entry.table));
     }
     let rows = block::decode(block)
+        .and_then(|rows| widen(&rows))
         .map_err(|error| format!("a block of table {} is unreadable: {error}", entry.table))?;
     let key_groups: Option<Vec<u16>> = entry.groups.map(|groups| {
         let each = |(group, rows): (u16, u32)| std::iter::repeat_n(group, rows as usize);

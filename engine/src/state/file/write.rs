@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::block;
 use super::index::{self, Entry};
+use super::narrow::narrow;
 use crate::held::row_bytes;
 use crate::state::StateTable;
 use crate::{Error, OperatorId, Result};
@@ -46,20 +47,22 @@ fn write_table(
     }
     let order = order(table)?;
     let groups = table.key_groups.as_ref();
-    let num_rows = table.rows.num_rows();
+    let failed = |error| Error::compute("encode state", error);
+    // Before they are put in order, for which narrow numbers are gathered from the processor's cache.
+    let (all, num_rows) = (narrow(&table.rows).map_err(failed)?, table.rows.num_rows());
     // As if all rows were alike.
-    let row_bytes = (row_bytes(&table.rows) / num_rows.max(1)).max(1);
+    let row_bytes = (row_bytes(&all) / num_rows.max(1)).max(1);
     let block_rows = (BLOCK_BYTES / row_bytes).clamp(1, BLOCK_ROWS);
     for start in (0..num_rows).step_by(block_rows) {
         let places = start..num_rows.min(start + block_rows);
         let rows = match &order {
-            None => table.rows.slice(start, places.len()),
+            None => all.slice(start, places.len()),
             // Block by block, so that there is no second copy of the whole.
-            Some(order) => take_rows(&table.rows, &order[places.clone()])?,
+            Some(order) => take_rows(&all, &order[places.clone()])?,
         };
         let row = |place: usize| order.as_ref().map_or(place, |order| order[place] as usize);
         let groups = groups.map(|groups| runs(places.map(|place| groups[row(place)])));
-        let block = block::encode(&rows).map_err(|error| Error::compute("encode state", error))?;
+        let block = block::encode(&rows).map_err(failed)?;
         entries.push(Entry {
             operator,
             table: table.name.clone(),
