@@ -174,3 +174,75 @@ impl KeyedTable {
         self.keys.memory_bytes() + self.written.memory_bytes()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use arrow::array::AsArray;
+    use arrow::datatypes::{DataType, Field, Int64Type};
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::hash::hash_columns;
+
+    const TTL_MS: i64 = 20;
+    const KEY_GROUPS: u16 = 8;
+
+    fn write(table: &mut KeyedTable, key: i64, now: TimestampMs) -> u32 {
+        let keys: [ArrayRef; 1] = [Arc::new(Int64Array::from(vec![key]))];
+        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        hash_columns(&keys, &mut hashes).unwrap();
+        table.intern(1, &keys, &hashes, &mut ids).unwrap();
+        table.renew(&ids, now);
+        ids[0]
+    }
+
+    fn snapshot(table: &mut KeyedTable, writer: &mut StateWriter) {
+        let ids = table.take_changes(writer).unwrap();
+        let rows = RecordBatch::try_from_iter([("key", table.keys(&ids).unwrap().remove(0))]);
+        table.save(&ids, rows.unwrap(), table.key_groups(&ids, KEY_GROUPS), writer).unwrap();
+    }
+
+    proptest! {
+        #[test]
+        fn deltas_give_the_keys_that_live_and_their_times_in_any_division(
+            steps in prop::collection::vec((0..8, 0..30_i64), 0..200),
+            cut in 0..KEY_GROUPS,
+        ) {
+            let keys = GroupTable::new(&[Arc::new(Field::new("key", DataType::Int64, false))]);
+            let ttl = Some(Duration::from_millis(TTL_MS as u64));
+            let mut table = KeyedTable::new("keys", 1, keys.unwrap(), ttl);
+            let (mut model, mut writer) = (BTreeMap::new(), StateWriter::default());
+            for (now, (step, key)) in (0..).zip(steps) {
+                match step {
+                    0 => snapshot(&mut table, &mut writer),
+                    1 => {
+                        table.expired(now).into_iter().for_each(|id| table.free(id));
+                        model.retain(|_, written| *written > now - TTL_MS);
+                    }
+                    2 => {
+                        let id = write(&mut table, key, now);
+                        table.free(id);
+                        model.remove(&key);
+                    }
+                    _ => {
+                        write(&mut table, key, now);
+                        model.insert(key, now);
+                    }
+                }
+            }
+            snapshot(&mut table, &mut writer);
+            let (deltas, mut found) = (writer.finish().0, Vec::new());
+            for groups in [0..cut, cut..KEY_GROUPS] {
+                for (times, rows) in table.saved(&StateReader::new(deltas.clone(), groups)).unwrap() {
+                    let keys = rows.column(0).as_primitive::<Int64Type>().values().to_vec();
+                    found.extend(keys.into_iter().zip(times.unwrap().values().to_vec()));
+                }
+            }
+            found.sort_unstable();
+            prop_assert_eq!(found, Vec::from_iter(model));
+        }
+    }
+}
