@@ -80,7 +80,7 @@ impl SessionAssign {
         Ok(Self {
             spec: spec.clone(),
             output: node.output.clone(),
-            keys: SessionKeys::new(&keys, spec.gap_ms)?,
+            keys: SessionKeys::new(&keys, spec.gap_ms, context.key_group_count)?,
             sessions: Pages::default(),
             free: Vec::new(),
             due: Timers::default(),
@@ -109,10 +109,11 @@ impl SessionAssign {
             }
             let start = times.value(row);
             let window = Span { end: start.saturating_add(self.spec.gap_ms), start };
-            let passed = self.passed.for_hash(hashes.get(row).copied().unwrap_or(0));
-            let is_over = !is_restored && window.end <= passed;
+            let hash = hashes.get(row).copied().unwrap_or(0);
+            let has_fired = !is_restored && self.keys.has_fired(*id, hash, start);
+            let is_over = !is_restored && window.end <= self.passed.for_hash(hash);
             let place = RowPlace { batch, row: row as u32 };
-            if !self.keys.has_fired(*id, start) && self.join_session(*id, window, place, is_over) {
+            if !has_fired && self.join_session(*id, window, place, is_over) {
                 self.rows.hold(place);
             } else {
                 self.late_rows += 1;
@@ -291,7 +292,7 @@ impl Operator for SessionAssign {
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         self.rows.write(self.key_group_count, writer)?;
-        self.keys.write(self.key_group_count, writer)?;
+        self.keys.write(writer)?;
         self.passed.write(writer)
     }
 

@@ -1,5 +1,6 @@
 //! The keys that have sessions, or have had one lately.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
@@ -7,7 +8,7 @@ use arrow::datatypes::FieldRef;
 
 use super::NONE;
 use crate::Result;
-use crate::hash::hash_columns;
+use crate::hash::{hash_columns, key_group};
 use crate::operator::partial_groups::part;
 use crate::operator::window_slices::numbers;
 use crate::state::group_table::GroupTable;
@@ -18,10 +19,14 @@ use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
 
 const NAME: &str = "fired";
+const FORGOTTEN: &str = "forgotten";
 const VERSION: u16 = 1;
 
 /// Knows of each key its open sessions, and where the last one ended that has fired. A key is forgotten once it has
 /// none open and the watermark is a gap beyond that end: the session of a row from before would be over anyway.
+///
+/// Such a row could still join one that later rows have opened. So a key that is new may be any that its key group has
+/// forgotten, and begins with the latest end of these.
 pub(super) struct SessionKeys {
     table: KeyedTable,
     gap_ms: i64,
@@ -30,13 +35,16 @@ pub(super) struct SessionKeys {
     fired: Pages<Option<TimestampMs>>,
     /// When keys may be forgotten.
     due: Timers,
+    /// By key group.
+    forgotten: BTreeMap<u16, TimestampMs>,
+    key_group_count: u16,
 }
 
 impl SessionKeys {
-    pub(super) fn new(keys: &[FieldRef], gap_ms: i64) -> Result<Self> {
+    pub(super) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
         let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
-        let (first, fired, due) = Default::default();
-        Ok(Self { table, gap_ms, first, fired, due })
+        let (first, fired, due, forgotten) = Default::default();
+        Ok(Self { table, gap_ms, first, fired, due, forgotten, key_group_count })
     }
 
     /// Returns the ids of the keys of rows.
@@ -53,10 +61,19 @@ impl SessionKeys {
         Ok(ids)
     }
 
-    /// Tells whether a session of a key has fired that ends at a time, or later.
+    /// Tells whether a session of a key, which has this hash, may have fired that ends at a time or later.
     #[inline]
-    pub(super) fn has_fired(&self, id: u32, time: TimestampMs) -> bool {
+    pub(super) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
+        if self.is_unused(id)
+            && let Some(end) = self.forgotten.get(&key_group(hash, self.key_group_count))
+        {
+            self.fire(id, *end);
+        }
         self.fired[id as usize] >= Some(time)
+    }
+
+    fn is_unused(&self, id: u32) -> bool {
+        self.first[id as usize] == NONE && self.fired[id as usize].is_none()
     }
 
     /// Notes that a session has fired.
@@ -70,8 +87,12 @@ impl SessionKeys {
     pub(super) fn forget(&mut self, passed: TimestampMs) {
         for id in self.due.take_due(passed) {
             let is_old = |end: &mut TimestampMs| end.saturating_add(self.gap_ms) <= passed;
-            if self.first[id as usize] == NONE && self.fired[id as usize].take_if(is_old).is_some()
+            if self.first[id as usize] == NONE
+                && let Some(end) = self.fired[id as usize].take_if(is_old)
             {
+                let group = self.table.key_groups(&[id], self.key_group_count)[0];
+                let latest = self.forgotten.entry(group).or_insert(end);
+                *latest = end.max(*latest);
                 self.table.free(id);
             }
         }
@@ -80,14 +101,20 @@ impl SessionKeys {
     /// Forgets those of these keys whose rows were all left out.
     pub(super) fn free_unused(&mut self, ids: &[u32]) {
         for id in ids {
-            if self.first[*id as usize] == NONE && self.fired[*id as usize].is_none() {
+            if self.is_unused(*id) {
                 self.table.free(*id);
             }
         }
     }
 
     /// Writes the ends that have changed. Open sessions follow from their rows.
-    pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
+    pub(super) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
+        let groups: Vec<u16> = self.forgotten.keys().copied().collect();
+        let columns: Vec<ArrayRef> = vec![
+            Arc::new(Int64Array::from_iter_values(groups.iter().copied().map(i64::from))),
+            Arc::new(Int64Array::from_iter_values(self.forgotten.values().copied())),
+        ];
+        writer.keyed(FORGOTTEN, VERSION, part(columns, groups.len())?, groups)?;
         // Without keys there is a group before the first row.
         self.fired.grow(self.table.id_bound(), || None);
         let changed = self.table.take_changes(writer)?.into_iter();
@@ -95,11 +122,16 @@ impl SessionKeys {
             changed.filter_map(|id| Some((id, self.fired[id as usize]?))).unzip();
         let mut columns: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(ends))];
         columns.extend(self.table.keys(&ids)?);
-        let key_groups = self.table.key_groups(&ids, key_groups);
+        let key_groups = self.table.key_groups(&ids, self.key_group_count);
         self.table.save(&ids, part(columns, ids.len())?, key_groups, writer)
     }
 
     pub(super) fn restore(&mut self, state: &StateReader) -> Result<()> {
+        for rows in state.keyed(FORGOTTEN, VERSION)? {
+            let (groups, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
+            let groups = groups.values().iter().map(|group| *group as u16);
+            self.forgotten.extend(groups.zip(ends.values().iter().copied()));
+        }
         for (_, rows) in self.table.saved(state)? {
             let (ends, mut hashes) = (numbers(&rows, 0)?, Vec::new());
             let keys = &rows.columns()[1..];

@@ -3,6 +3,7 @@ use proptest::prelude::*;
 use super::super::testing::{Harness, own_key};
 use super::*;
 use crate::graph::OperatorSpec;
+use crate::state::StateKind;
 
 const INPUT: &str = "k:int t:ts n:int";
 
@@ -72,8 +73,21 @@ fn a_row_is_late_whose_session_has_fired_although_its_own_would_be_open() {
         test.expect("+ 1 111 3 111 130 129\n + 1 120 4 111 130 129");
         assert_eq!(test.operator().counts().late_rows, 3);
         test.watermark(140);
-        assert!(test.snapshot().iter().all(|table| table.name == "passed"));
+        assert!(test.snapshot().iter().all(|table| table.kind == StateKind::Full));
     }
+}
+
+#[test]
+fn rows_behind_the_watermark_do_not_reach_back_into_a_session_that_is_forgotten() {
+    let mut test = sessions(vec![0]);
+    test.rows("+ 1 0 0");
+    test.watermark(25);
+    let state = test.snapshot();
+    let mut test = test.restored(&state, 0, 1);
+    test.rows("+ 1 26 1\n + 1 17 2\n + 1 9 3");
+    test.watermark(i64::MAX);
+    test.expect("+ 1 26 1 17 36 35\n + 1 17 2 17 36 35");
+    assert_eq!(test.operator().counts().late_rows, 1);
 }
 
 #[test]
@@ -92,7 +106,7 @@ fn open_sessions_go_on_after_a_restore_at_another_parallelism() {
         assert_eq!(test.operator().counts().late_rows, 1);
         test.watermark(i64::MAX);
         test.expect(&format!("+ {key} 100 0 91 110 109\n + {key} 91 1 91 110 109"));
-        assert!(test.snapshot().iter().all(|table| table.name == "passed"));
+        assert!(test.snapshot().iter().all(|table| table.kind == StateKind::Full));
     }
 }
 
