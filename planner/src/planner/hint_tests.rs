@@ -185,3 +185,24 @@ fn what_feeds_an_input_lives_no_shorter_than_its_hint_says() {
         assert_eq!(seconds, expected);
     }
 }
+
+#[test]
+fn a_hint_reaches_group_by_through_its_sets_and_through_subqueries() {
+    for rest in ["GROUP BY ROLLUP (n)", "WHERE n IN (SELECT n + 1 FROM numbers) GROUP BY n"] {
+        let sql = format!(
+            "SET 'execution.runtime-mode' = 'streaming';
+            SELECT /*+ STATE_TTL('a' = '7 s') */ n, COUNT(*) FROM numbers AS a {rest}"
+        );
+        let Some(Step::Job(job)) = plan(&mut session(), &sql).unwrap().pop() else {
+            panic!("no job")
+        };
+        let nodes = job.graph.stages.iter().flat_map(|stage| &stage.chain);
+        let seconds = nodes.filter_map(|node| match &node.spec {
+            OperatorSpec::GroupAggregate(spec) if !spec.keys.is_empty() => {
+                Some(spec.ttl.map(|ttl| ttl.as_secs()))
+            }
+            _ => None,
+        });
+        assert_eq!(seconds.collect::<Vec<_>>(), [Some(7)], "{rest}");
+    }
+}

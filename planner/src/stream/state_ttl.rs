@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;
 
-use datafusion::common::DFSchemaRef;
+use datafusion::common::{DFSchemaRef, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use rainstorm_engine::wording::describe_ms;
@@ -26,6 +26,16 @@ impl StateTtl {
         match input {
             LogicalPlan::Projection(projection) => Self::of(&projection.input),
             LogicalPlan::Filter(filter) => Self::of(&filter.input),
+            LogicalPlan::Unnest(unnest) => Self::of(&unnest.input),
+            // It is what a subquery in WHERE has become.
+            LogicalPlan::Join(join)
+                if matches!(
+                    join.join_type,
+                    JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark
+                ) =>
+            {
+                Self::of(&join.left)
+            }
             other => node_of::<Self>(other).map(|node| node.ttl),
         }
     }
