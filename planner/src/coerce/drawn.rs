@@ -1,7 +1,7 @@
 //! RANDOM and UUID within expressions become columns, so that each call has one value for a row.
 //!
 //! Rules copy operands as they like: BETWEEN becomes two comparisons, COALESCE a CASE, `FLOOR(x) = 3` a range. So does
-//! binding, where HAVING or QUALIFY name a column of SELECT. Each copy would draw its own value.
+//! binding, where HAVING, QUALIFY or OVER name a column of SELECT. Each copy would draw its own value.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         return Ok(Transformed::no(plan));
     }
     let schema = Arc::clone(plan.schema());
-    let plan = with_columns(plan, &calls)?;
+    let (plan, _) = with_columns(plan, &calls)?;
     Ok(Transformed::yes(if plan.schema().fields().len() == schema.fields().len() {
         plan
     } else {
@@ -59,15 +59,14 @@ fn copied_calls(plan: &LogicalPlan) -> Vec<Expr> {
         LogicalPlan::Sort(it) => (&plan.expressions(), &it.input),
         _ => return Vec::new(),
     };
-    let filtered = match &**input {
-        LogicalPlan::Filter(filter) => draws(&filter.predicate),
-        LogicalPlan::EmptyRelation(rows) if !rows.produce_one_row => return Vec::new(),
-        _ => Vec::new(),
-    };
+    if matches!(&**input, LogicalPlan::EmptyRelation(rows) if !rows.produce_one_row) {
+        return Vec::new();
+    }
+    let below = calls_of_clauses(input);
     let mut calls = Vec::new();
     for expr in exprs.iter().filter(|expr| !matches!(expr, Expr::GroupingSet(_))) {
         for call in draws(expr) {
-            if (call != unaliased(expr) || filtered.contains(&call)) && !calls.contains(call) {
+            if (call != unaliased(expr) || below.contains(&call)) && !calls.contains(call) {
                 calls.push(call.clone());
             }
         }
@@ -75,25 +74,32 @@ fn copied_calls(plan: &LogicalPlan) -> Vec<Expr> {
     calls
 }
 
-/// Makes the calls below a node, and below its filter where that has some of them too.
-fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<LogicalPlan> {
-    let plan = plan.map_children(|input| {
-        if let LogicalPlan::Filter(filter) = &input
-            && draws(&filter.predicate).into_iter().any(|call| calls.contains(call))
-        {
-            return with_columns(input, calls).map(Transformed::yes);
+/// Returns the calls of the filters and OVERs that a plan begins with.
+fn calls_of_clauses(plan: &LogicalPlan) -> Vec<&Expr> {
+    let (exprs, input) = match plan {
+        LogicalPlan::Filter(filter) => (std::slice::from_ref(&filter.predicate), &filter.input),
+        LogicalPlan::Window(window) => (&window.window_expr[..], &window.input),
+        _ => return Vec::new(),
+    };
+    exprs.iter().flat_map(draws).chain(calls_of_clauses(input)).collect()
+}
+
+/// Makes the calls below a node, and below those clauses that have some of them too. Returns the names of their columns.
+fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<(LogicalPlan, Vec<String>)> {
+    let mut names = Vec::new();
+    let plan = plan.map_children(|mut input| {
+        if calls_of_clauses(&input).into_iter().any(|call| calls.contains(call)) {
+            (input, names) = with_columns(input, calls)?;
+            return Ok(Transformed::yes(input));
         }
         let mut columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();
-        for call in calls {
-            columns.push(call.clone().alias(format!("drawn value {}", columns.len())));
-        }
+        names.extend((columns.len()..).take(calls.len()).map(|at| format!("drawn value {at}")));
+        columns.extend(calls.iter().zip(&names).map(|(call, name)| call.clone().alias(name)));
         Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, input.into())?)))
     })?;
-    let (input, preserver) =
-        (Arc::clone(plan.data.inputs()[0].schema()), NamePreserver::new(&plan.data));
-    let columns = &input.fields()[input.fields().len() - calls.len()..];
+    let preserver = NamePreserver::new(&plan.data);
     let column = |part: Expr| match calls.iter().position(|call| *call == part) {
-        Some(place) => Ok(Transformed::yes(ident(columns[place].name()))),
+        Some(place) => Ok(Transformed::yes(ident(&names[place]))),
         None => Ok(Transformed::no(part)),
     };
     let plan = plan.data.map_expressions(|expr| {
@@ -103,5 +109,5 @@ fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<LogicalPlan> {
         let name = preserver.save(&expr);
         Ok(expr.rewrite_up(column)?.update_data(|expr| name.restore(expr)))
     })?;
-    plan.data.recompute_schema()
+    Ok((plan.data.recompute_schema()?, names))
 }

@@ -1,4 +1,4 @@
-//! DataFusion's rule that filters rows early, but for conditions without columns.
+//! DataFusion's rule that filters rows early, but for conditions without columns and those that draw values.
 //!
 //! The rule takes a condition below an aggregation if all its columns are keys, and into one side of a join
 //! if all are of that side, which also holds of one without columns. But an aggregation without keys has a
@@ -6,13 +6,15 @@
 
 use std::sync::Arc;
 
-use datafusion::common::internal_err;
 use datafusion::common::tree_node::Transformed;
+use datafusion::common::{ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, binary_expr, lit};
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+
+use crate::coerce::draws;
 
 /// Pushes filters down as DataFusion does, where that is right.
 #[derive(Debug, Default)]
@@ -32,6 +34,7 @@ impl OptimizerRule for PushDownFilters {
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
+        let plan = merged(plan);
         if is_about_no_column_of_groups(&plan) {
             return Ok(Transformed::no(plan));
         }
@@ -40,7 +43,44 @@ impl OptimizerRule for PushDownFilters {
     }
 }
 
-/// Conditions that are met by chance alone, which stay where they are.
+/// Makes one filter of those right above each other. The rule would, and go on with it unseen.
+fn merged(plan: LogicalPlan) -> LogicalPlan {
+    let LogicalPlan::Filter(mut filter) = plan else { return plan };
+    while let LogicalPlan::Filter(below) = filter.input.as_ref() {
+        let known = split_conjunction(&below.predicate);
+        let added = split_conjunction_owned(filter.predicate).into_iter();
+        let added = added.filter(|condition| is_draw(condition) || !known.contains(&condition));
+        filter.predicate = added.fold(below.predicate.clone(), Expr::and);
+        filter.input = Arc::clone(&below.input);
+    }
+    filter.predicate = literals_last(filter.predicate);
+    LogicalPlan::Filter(filter)
+}
+
+/// Turns `5 < x`, as it comes out of joins and projections, into `x > 5`.
+///
+/// The rule drops comparisons that follow from others, and is right only about this form: it takes `x = 5 AND 5 = x`
+/// for a contradiction, and keeps the first of `x >= 5 AND 5 < x`.
+fn literals_last(predicate: Expr) -> Expr {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = predicate else { return predicate };
+    match (&*left, op.swap(), &*right) {
+        _ if op == Operator::And => literals_last(*left).and(literals_last(*right)),
+        (Expr::Literal(..), Some(op), Expr::Column(_)) => binary_expr(*right, op, one_zero(*left)),
+        (Expr::Column(_), Some(_), Expr::Literal(..)) => binary_expr(*left, op, one_zero(*right)),
+        _ => binary_expr(*left, op, *right),
+    }
+}
+
+/// Makes 0.0 of -0.0, which the rule takes for less.
+fn one_zero(literal: Expr) -> Expr {
+    match literal {
+        Expr::Literal(ScalarValue::Float32(Some(number)), _) => lit(number + 0.0),
+        Expr::Literal(ScalarValue::Float64(Some(number)), _) => lit(number + 0.0),
+        other => other,
+    }
+}
+
+/// Conditions that are met by chance, which stay where they are.
 #[derive(Debug, Default)]
 struct Drawn {
     /// Of a filter.
@@ -89,16 +129,16 @@ impl Drawn {
     }
 }
 
-/// Tells whether a condition is met by chance alone.
+/// Tells whether a condition is met by chance, or by the time alone.
 fn is_draw(condition: &Expr) -> bool {
-    condition.column_refs().is_empty() && condition.is_volatile()
+    condition.is_volatile() && (condition.column_refs().is_empty() || !draws(condition).is_empty())
 }
 
 fn has_draws(predicate: &Expr) -> bool {
     split_conjunction(predicate).into_iter().any(is_draw)
 }
 
-/// Parts conditions that are met by chance alone from the others.
+/// Parts conditions that are met by chance from the others.
 fn parted(predicate: Option<Expr>) -> (Vec<Expr>, Vec<Expr>) {
     predicate.map_or_else(Vec::new, split_conjunction_owned).into_iter().partition(is_draw)
 }
