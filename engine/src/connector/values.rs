@@ -12,6 +12,7 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 
 use super::counted::{option, wrong_option};
+use super::filesystem::CHANGELOG_COLUMN;
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
@@ -20,8 +21,14 @@ use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
 
 /// The options of the connector.
-pub const OPTIONS: &[&str] =
-    &["rows", "bounded", "first-batch-after-ms", "batch-interval-ms", "stays-open-ms"];
+pub const OPTIONS: &[&str] = &[
+    "rows",
+    "bounded",
+    "first-batch-after-ms",
+    "batch-interval-ms",
+    "stays-open-ms",
+    CHANGELOG_COLUMN,
+];
 
 /// Hands out the rows of a table's definition.
 #[derive(Debug)]

@@ -58,6 +58,7 @@ impl Case {
         for table in &mut tables[..LOOKUP] {
             table.bounded = false;
         }
+        tables.push(Table::changelog(random));
         // DataFusion by itself is wrong about constant conditions above totals, which are frequent here.
         Self {
             root: generate::query_of_updates(random),

@@ -94,7 +94,10 @@ impl Node {
     fn inputs_mut(&mut self) -> Vec<&mut Self> {
         match &mut self.op {
             Op::Scan(_) => Vec::new(),
-            Op::Select { input, .. } | Op::Window { input, .. } | Op::Distinct { input, .. } => {
+            Op::Select { input, .. }
+            | Op::Window { input, .. }
+            | Op::Distinct { input, .. }
+            | Op::Unnest { input, .. } => {
                 vec![input]
             }
             Op::Aggregate(aggregate) => vec![&mut aggregate.input],

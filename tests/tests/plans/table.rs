@@ -12,6 +12,8 @@ const BATCH_INTERVAL_MS: i64 = 1000;
 pub(crate) const OPEN_MS: i64 = 3_600_000;
 /// The table that a lookup join reads; those before it are streams.
 pub(crate) const LOOKUP: usize = 2;
+/// The table whose lines are changes, each with its kind behind the columns.
+pub(crate) const CHANGELOG: usize = 3;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Table {
@@ -53,6 +55,20 @@ impl Table {
         all
     }
 
+    /// Makes lines of which many take a row back, which may come later or never.
+    pub(crate) fn changelog(random: &mut Random) -> Self {
+        let rows = (0..6).map(|_| [integer(random, 0, 3), integer(random, -5, 20), text(random)]);
+        let rows = rows.collect::<Vec<_>>();
+        let mut batches = vec![Vec::new(); random.below(6)];
+        for lines in &mut batches {
+            for _ in 0..random.between(1, 5) {
+                let kind = Value::Text((*random.pick(&["+I", "+I", "+U", "-U", "-D"])).to_owned());
+                lines.push([&random.pick(&rows)[..], &[kind]].concat());
+            }
+        }
+        Self { name: "c", batches, precision: 3, bound_ms: 0, bounded: false, first_ms: 450 }
+    }
+
     /// Returns the columns, PROCTIME() as the last of a stream.
     pub(crate) fn columns(index: usize) -> Vec<Column> {
         let column = |(name, of): (&str, Type)| Column {
@@ -65,7 +81,7 @@ impl Table {
             },
         };
         let (int, text) = (Type::Int, Type::Text);
-        if index == LOOKUP {
+        if index >= LOOKUP {
             return [("k", int), ("n", int), ("s", text)].map(column).into();
         }
         let (float, time) = (Type::Float, Type::Time);
@@ -105,8 +121,12 @@ impl Table {
         let last = self.arrival_ms(self.batches.len().saturating_sub(1));
         let open = START_MS + OPEN_MS - last;
         let (bound, bounded, first) = (self.bound_ms / 1000, self.bounded, self.first_ms);
+        let (columns, changes) = match index {
+            CHANGELOG => (columns.trim_end_matches(", ").to_owned(), " 'changelog.column' = 'op',"),
+            _ => (format!("{columns}WATERMARK FOR ts AS ts - INTERVAL '{bound}' SECOND"), ""),
+        };
         format!(
-            "CREATE TABLE {name} ({columns}WATERMARK FOR ts AS ts - INTERVAL '{bound}' SECOND) WITH (
+            "CREATE TABLE {name} ({columns}) WITH ({changes}
   'connector' = 'values', 'bounded' = '{bounded}', 'first-batch-after-ms' = '{first}',
   'batch-interval-ms' = '{BATCH_INTERVAL_MS}', 'stays-open-ms' = '{open}', 'rows' = '\n{rows}');\n"
         )
@@ -114,9 +134,8 @@ impl Table {
 }
 
 fn json(index: usize, row: &[Value]) -> String {
-    let columns = Table::columns(index);
-    let fields = columns.iter().zip(row);
-    let fields = fields.map(|(column, value)| format!("\"{}\": {}", column.name, value.json()));
+    let names = Table::columns(index).into_iter().map(|it| it.name).chain(["op".to_owned()]);
+    let fields = names.zip(row).map(|(name, value)| format!("\"{name}\": {}", value.json()));
     format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
 }
 

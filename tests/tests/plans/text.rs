@@ -93,6 +93,15 @@ impl Text<'_> {
                 self.set(node, left, &format!("{operator}{quantifier}"), right)
             }
             Op::Over(over) => self.over(node, over),
+            Op::Unnest { input, elements } => {
+                let array =
+                    elements.iter().map(|it| name(input, *it)).collect::<Vec<_>>().join(", ");
+                let head = head(node, names(input).chain(["u.element".to_owned()]));
+                let from = self.relation(input);
+                format!(
+                    "SELECT {head} FROM {from} CROSS JOIN UNNEST(ARRAY[{array}]) AS u (element)"
+                )
+            }
         }
     }
 
@@ -117,6 +126,10 @@ impl Text<'_> {
             OverCall::Number => format!("ROW_NUMBER() OVER ({window})"),
             OverCall::Rank => format!("RANK() OVER ({window})"),
             OverCall::DenseRank => format!("DENSE_RANK() OVER ({window})"),
+            OverCall::Shifted(column, by) => {
+                let function = if *by < 0 { "LAG" } else { "LEAD" };
+                format!("{function}({}, {}) OVER ({window})", name(input, *column), by.abs())
+            }
             OverCall::Range(call) => format!("{} OVER ({window})", call_text(call, input)),
             OverCall::Rows(call, back) => {
                 format!("{} OVER ({window} ROWS {back} PRECEDING)", call_text(call, input))
@@ -140,7 +153,7 @@ impl Text<'_> {
     }
 
     fn aggregate(&mut self, node: &Node, aggregate: &Aggregate) -> String {
-        let Aggregate { input, filter, keys, calls, having } = aggregate;
+        let Aggregate { input, filter, keys, rollup, calls, having } = aggregate;
         let of_input = |index: usize| name(input, index);
         let outputs = keys.iter().map(|key| of_input(*key));
         let outputs = outputs.chain(calls.iter().map(|call| call_text(call, input)));
@@ -152,8 +165,9 @@ impl Text<'_> {
             text += &filter.sql(&of_input);
         }
         if !keys.is_empty() {
+            let keys = outputs[..keys.len()].join(", ");
             text += " GROUP BY ";
-            text += &outputs[..keys.len()].join(", ");
+            text += &if *rollup { format!("ROLLUP ({keys})") } else { keys };
         }
         if let Some(having) = having {
             text += " HAVING ";

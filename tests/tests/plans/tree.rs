@@ -115,15 +115,31 @@ pub(crate) struct Node {
 #[derive(Debug, Clone)]
 pub(crate) enum Op {
     Scan(usize),
-    Select { input: Box<Node>, items: Vec<Expr>, filter: Option<Expr> },
-    Window { input: Box<Node>, window: Window, time: usize },
+    Select {
+        input: Box<Node>,
+        items: Vec<Expr>,
+        filter: Option<Expr>,
+    },
+    Window {
+        input: Box<Node>,
+        window: Window,
+        time: usize,
+    },
     Aggregate(Aggregate),
-    Distinct { input: Box<Node>, items: Vec<usize> },
+    Distinct {
+        input: Box<Node>,
+        items: Vec<usize>,
+    },
     Join(Join),
     Semi(Semi),
     Union(Box<Node>, Box<Node>),
     Set(Set),
     Over(Over),
+    /// The columns of the input, and each element of an array of these.
+    Unnest {
+        input: Box<Node>,
+        elements: Vec<usize>,
+    },
 }
 
 #[derive(Debug, Clone)]
@@ -131,6 +147,8 @@ pub(crate) struct Aggregate {
     pub(crate) input: Box<Node>,
     pub(crate) filter: Option<Expr>,
     pub(crate) keys: Vec<usize>,
+    /// Whether rows are grouped by each beginning of the keys too.
+    pub(crate) rollup: bool,
     pub(crate) calls: Vec<Call>,
     /// Over keys and then calls.
     pub(crate) having: Option<Expr>,
@@ -190,6 +208,8 @@ pub(crate) enum OverCall {
     Range(Call),
     /// Of the row and so many before it.
     Rows(Call, usize),
+    /// A column of the row so many later (LEAD) or, if negative, before (LAG).
+    Shifted(usize, isize),
     /// `window_start` or `window_end` of SESSION, by the time that rows are ordered by first.
     Session {
         gap_ms: i64,
@@ -201,7 +221,10 @@ impl Node {
     pub(crate) fn inputs(&self) -> Vec<&Self> {
         match &self.op {
             Op::Scan(_) => Vec::new(),
-            Op::Select { input, .. } | Op::Window { input, .. } | Op::Distinct { input, .. } => {
+            Op::Select { input, .. }
+            | Op::Window { input, .. }
+            | Op::Distinct { input, .. }
+            | Op::Unnest { input, .. } => {
                 vec![input]
             }
             Op::Aggregate(aggregate) => vec![&aggregate.input],
@@ -262,6 +285,7 @@ pub(crate) fn parts(node: &Node) -> BTreeSet<String> {
         Op::Union(..) => "UNION ALL".to_owned(),
         Op::Set(_) => "INTERSECT or EXCEPT".to_owned(),
         Op::Over(_) => "OVER".to_owned(),
+        Op::Unnest { .. } => "UNNEST".to_owned(),
     };
     let mut all = node.inputs().into_iter().flat_map(parts).collect::<BTreeSet<_>>();
     if !own.is_empty() {

@@ -24,7 +24,8 @@ pub(crate) fn query(random: &mut Random) -> Node {
     finished(root, &mut generator.named)
 }
 
-/// Makes a query of joins without a bound, subqueries, set operations, Top-N, OVER and sessions.
+/// Makes a query of changelogs, joins without a bound, subqueries, set operations, UNNEST, ROLLUP, Top-N, OVER and
+/// sessions.
 pub(crate) fn query_of_updates(random: &mut Random) -> Node {
     let depth = 1 + random.below(3);
     let mut generator = Generator { random, named: 0 };
@@ -224,7 +225,8 @@ impl Generator<'_> {
         }
         let having =
             (!keys.is_empty() && self.random.percent(20)).then(|| self.condition(&columns, 1));
-        let aggregate = Aggregate { input: Box::new(input), filter, keys, calls, having };
+        let aggregate =
+            Aggregate { input: Box::new(input), filter, keys, rollup: false, calls, having };
         self.node(Op::Aggregate(aggregate), columns)
     }
 

@@ -2,6 +2,7 @@
 
 use super::Generator;
 use crate::expression::Expr;
+use crate::table::{CHANGELOG, Table};
 use crate::tree::{
     Aggregate, Bound, Call, Function, Join, JoinKind, Node, Op, Over, OverCall, Role, Semi, Set,
 };
@@ -11,18 +12,24 @@ impl Generator<'_> {
     /// Makes rows of a number, a text and perhaps more, none of which is a time.
     pub(super) fn updated(&mut self, depth: usize) -> Node {
         let Some(below) = depth.checked_sub(1) else {
-            let rows = if self.random.percent(15) { self.anything() } else { self.scan() };
+            let rows = match self.random.below(20) {
+                0..3 => self.anything(),
+                3..9 => self.node(Op::Scan(CHANGELOG), Table::columns(CHANGELOG)),
+                _ => self.scan(),
+            };
             return self.exact(rows, &[Type::Int, Type::Text, Type::Int]);
         };
         let input = self.updated(below);
         let other_depth = self.random.below(depth);
         let other = self.updated(other_depth);
-        let rows = match self.random.below(12) {
+        let rows = match self.random.below(14) {
             0..3 => self.unbounded_join(input, other),
             3..5 => self.unbounded_semi(input, other),
             5 => self.set(input, other),
             6..9 => return self.over(input),
             9 => self.select(input),
+            10 => self.unnest(input),
+            11 => self.rollup(input),
             _ => self.aggregate(input),
         };
         self.exact(rows, &[Type::Int, Type::Text, Type::Int])
@@ -37,7 +44,14 @@ impl Generator<'_> {
             columns[1] = self.new_column(Type::Text);
             columns[2].role = Role::Plain;
             let calls = vec![Call { function: Function::Max, column: TIME, filter: None }];
-            Op::Aggregate(Aggregate { input, filter: None, keys: vec![0, 2], calls, having: None })
+            Op::Aggregate(Aggregate {
+                input,
+                filter: None,
+                keys: vec![0, 2],
+                rollup: false,
+                calls,
+                having: None,
+            })
         } else {
             Op::Select { input, items: [0, 1, TIME].map(Expr::Column).into(), filter: None }
         };
@@ -73,6 +87,23 @@ impl Generator<'_> {
         let items = items.collect();
         let columns = types.iter().map(|of| self.new_column(*of)).collect();
         self.node(Op::Select { input: Box::new(input), items, filter: None }, columns)
+    }
+
+    fn unnest(&mut self, input: Node) -> Node {
+        let numbers = (0..input.columns.len()).filter(|at| input.columns[*at].of == Type::Int);
+        let elements = numbers.collect();
+        let mut columns = input.columns.iter().map(|it| self.renamed(it)).collect::<Vec<_>>();
+        columns.push(self.new_column(Type::Int));
+        self.node(Op::Unnest { input: Box::new(input), elements }, columns)
+    }
+
+    fn rollup(&mut self, input: Node) -> Node {
+        let keys = (0..=self.random.below(2)).collect();
+        let mut node = self.grouped(input, keys);
+        if let Op::Aggregate(aggregate) = &mut node.op {
+            aggregate.rollup = true;
+        }
+        node
     }
 
     fn unbounded_join(&mut self, left: Node, right: Node) -> Node {
@@ -111,12 +142,16 @@ impl Generator<'_> {
         let call = match aggregate.filter(|_| self.random.percent(60)) {
             Some(call) if self.random.percent(50) => OverCall::Range(call),
             Some(call) => OverCall::Rows(call, self.random.below(4)),
+            None if self.random.percent(25) => {
+                OverCall::Shifted(0, *self.random.pick(&[-2, -1, 1, 2]))
+            }
             None => {
                 self.random.pick(&[OverCall::Number, OverCall::Rank, OverCall::DenseRank]).clone()
             }
         };
         // Where the order of peers counts, only equal rows are peers.
-        let sorted = if matches!(call, OverCall::Number | OverCall::Rows(..)) { count } else { 1 };
+        let counts = matches!(call, OverCall::Number | OverCall::Rows(..) | OverCall::Shifted(..));
+        let sorted = if counts { count } else { 1 };
         let first = self.random.below(count);
         let order_by = (first..first + sorted).map(|at| (at % count, self.random.percent(50)));
         let order_by = order_by.collect();

@@ -12,13 +12,17 @@ pub(super) struct Group {
 
 impl Interpreter<'_> {
     pub(super) fn aggregate(&self, aggregate: &Aggregate) -> Vec<Row> {
-        let Aggregate { input, filter, keys, calls, having } = aggregate;
+        let Aggregate { input, filter, keys, rollup, calls, having } = aggregate;
         let mut rows = self.rows(input);
         rows.retain(|row| {
             filter.as_ref().is_none_or(|filter| filter.truth(&row.values) == Some(true))
         });
+        // Of a stream that is only added to it is never known that it has no rows.
+        self.unclear.set(self.unclear.get() || (*rollup && rows.is_empty()));
         let mut out = Vec::new();
-        for group in self.groups(input, keys, rows) {
+        let counts = if *rollup { 0 } else { keys.len() }..=keys.len();
+        for mut group in counts.flat_map(|count| self.groups(input, &keys[..count], rows.clone())) {
+            group.keys.resize(keys.len(), Value::Null);
             let results = calls.iter().map(|call| result(call, &group.rows));
             let values = group.keys.iter().cloned().chain(results).collect::<Vec<_>>();
             if having.as_ref().is_none_or(|having| having.truth(&values) == Some(true)) {

@@ -10,7 +10,7 @@ mod updated;
 
 use std::cell::Cell;
 
-use super::table::{LOOKUP, Table};
+use super::table::{CHANGELOG, LOOKUP, Table};
 use super::tree::{Bound, Cut, Join, Node, Op, Window};
 use super::value::Value;
 
@@ -51,7 +51,9 @@ pub(crate) fn answer(root: &Node, tables: &[Table], ended: bool) -> Option<Vec<R
 impl Interpreter<'_> {
     fn rows(&self, node: &Node) -> Vec<Row> {
         match &node.op {
+            Op::Scan(CHANGELOG) => self.standing(),
             Op::Scan(table) => self.scan(*table),
+            Op::Unnest { input, elements } => self.unnest(input, elements),
             Op::Select { input, items, filter } => {
                 let mut rows = self.rows(input);
                 rows.retain(|row| {
@@ -102,6 +104,7 @@ impl Interpreter<'_> {
             return Marks { sure: i64::MAX, possible: i64::MAX };
         }
         match &node.op {
+            Op::Scan(CHANGELOG) => Marks { sure: i64::MIN, possible: i64::MIN },
             Op::Scan(table) => {
                 let mark = scan_mark(&self.tables[*table], before_ms);
                 Marks { sure: mark, possible: mark }

@@ -1,9 +1,10 @@
-//! OVER, sessions, INTERSECT and EXCEPT.
+//! Changelogs, UNNEST, OVER, sessions, INTERSECT and EXCEPT.
 
 use std::cmp::Ordering;
 
 use super::aggregate::result;
 use super::{Interpreter, Row};
+use crate::table::CHANGELOG;
 use crate::tree::{Node, Over, OverCall, Role, Set};
 use crate::value::Value;
 
@@ -15,6 +16,29 @@ impl Interpreter<'_> {
             self.unclear.set(true);
         }
         rows
+    }
+
+    /// Returns the rows of the changelog that have come more often than they were taken back.
+    pub(super) fn standing(&self) -> Vec<Row> {
+        let lines =
+            self.tables[CHANGELOG].batches.iter().flatten().filter_map(|it| it.split_last());
+        let (mut came, gone): (Vec<_>, Vec<_>) =
+            lines.partition(|(kind, _)| matches!(kind, Value::Text(kind) if kind.starts_with('+')));
+        for (_, row) in gone {
+            came.iter().position(|(_, other)| *other == row).map(|at| came.remove(at));
+        }
+        came.into_iter()
+            .map(|(_, row)| Row { values: row.to_vec(), arrival_ms: None, due: true })
+            .collect()
+    }
+
+    pub(super) fn unnest(&self, input: &Node, elements: &[usize]) -> Vec<Row> {
+        let with = |row: &Row, at: usize| Row {
+            values: [&row.values, &row.values[at..=at]].concat(),
+            ..*row
+        };
+        let rows = self.rows(input);
+        rows.iter().flat_map(|row| elements.iter().map(|at| with(row, *at))).collect()
     }
 
     pub(super) fn set(&self, set: &Set) -> Vec<Row> {
@@ -54,7 +78,10 @@ impl Interpreter<'_> {
             OverCall::Session { gap_ms, .. } => Some(session(over, gap_ms, sorted, at)[1]),
             _ => sorted[at].values[over.order_by[0].0].ms(),
         };
-        due_ms <= Some(self.marks(&over.input, None).sure)
+        let mark = Some(self.marks(&over.input, None).sure);
+        // Some functions wait for a watermark beyond the row, and some for one at it.
+        self.unclear.set(self.unclear.get() || due_ms == mark);
+        due_ms <= mark
     }
 
     pub(super) fn over(&self, over: &Over) -> Vec<Row> {
@@ -105,6 +132,10 @@ fn value_at(over: &Over, sorted: &[Row], at: usize) -> Value {
         OverCall::Rank => first_peer,
         OverCall::DenseRank => {
             sorted[..first_peer].chunk_by(|a, b| order(over, a, b).is_eq()).count()
+        }
+        OverCall::Shifted(column, by) => {
+            let other = at.checked_add_signed(*by).and_then(|at| sorted.get(at));
+            return other.map_or(Value::Null, |row| row.values[*column].clone());
         }
         OverCall::Range(call) => return result(call, &sorted[..after_peers]),
         OverCall::Rows(call, back) => return result(call, &sorted[at.saturating_sub(*back)..=at]),
