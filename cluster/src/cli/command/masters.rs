@@ -11,7 +11,7 @@ use bytes::Bytes;
 use rainstorm_engine::time::{Clock as _, ClockRef, SystemClock};
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{
-    AddRequest, DescribeReply, DescribeRequest, HandOverRequest, RemoveRequest,
+    AddRequest, DescribeReply, DescribeRequest, HandOverRequest, MasterStatus, RemoveRequest,
 };
 use rainstorm_proto::membership::MemberStatus;
 use tonic::{Code, Status};
@@ -85,6 +85,17 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
     let votes = reply.masters.iter().filter(|master| master.votes).count();
     if masters.format == Format::Table && votes == 1 && reply.masters.len() == 2 {
         complain("of two masters one decides; with a third, any of them may be gone\n");
+    }
+    let member = |master: &MasterStatus| members.iter().find(|it| it.uuid == text_of(&master.node));
+    let is_alive = |master: &MasterStatus| member(master).is_some_and(|it| it.state == "alive");
+    let spare = reply.masters.iter().find(|master| !master.votes && is_alive(master));
+    if masters.format == Format::Table
+        && reply.masters.iter().any(|master| master.votes && !is_alive(master))
+        && let Some(MemberStatus { name, .. }) = spare.and_then(member)
+    {
+        complain(&format!(
+            "a voter is gone; if it stays so, `rainstorm masters add {name}` replaces it\n"
+        ));
     }
     Ok(())
 }
