@@ -151,3 +151,20 @@ async fn a_full_disk_refuses_writes_before_the_first_byte_and_goes_on_otherwise(
     store.get(&path).await.unwrap().bytes().await.unwrap();
     store.delete(&path).await.unwrap();
 }
+
+#[tokio::test]
+async fn small_files_that_are_deleted_leave_the_log_of_a_full_disk() {
+    let disk = SimulatedDisk::default();
+    let fs = Sdfs::open(Config { snapshot_after_bytes: u64::MAX, ..config(&disk) }).await.unwrap();
+    let (store, path) = (SdfsStore::new(fs.clone()), Path::from("file"));
+    for seed in 0..20 {
+        store.put(&path, content(seed, 30_000).into()).await.unwrap();
+    }
+    disk.set_space(Space { available_bytes: 20_000, total_bytes: 1_000_000 });
+    store.delete(&path).await.unwrap();
+    fs.replica().stop().await;
+    let (disk, directory) = (disk.shared(), fs.config().directory.join("records"));
+    let length = |name: &String| disk.length(&directory.join(name)).unwrap();
+    let stored: u64 = disk.list(&directory).unwrap().iter().map(length).sum();
+    assert!(stored < 100_000, "{stored} bytes");
+}

@@ -22,7 +22,7 @@ use super::error::{FsError, Result};
 use super::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
 use super::log::stored::StoredLog;
 use super::masters::{Lines, Network, Remote};
-use super::peers::{Addresses, Peers};
+use super::peers::Addresses;
 use super::records::command::{Operation, Request, RequestId};
 use super::records::record::INLINE_BYTES;
 use super::records::table::Table;
@@ -73,8 +73,7 @@ impl Sdfs {
 
     /// Starts the log beside a node's chunks, blocking on the disk.
     pub(super) fn assemble(chunks: Chunks, config: Config, stored: StoredLog) -> Result<Self> {
-        let network =
-            || Arc::new(Network::new(config.node, Arc::new(Peers::of(&config)), Handle::current()));
+        let network = || Arc::new(Network::new(&config, Handle::current()));
         let network = config.masters.is_some().then(network);
         let peers: Arc<dyn LogPeers> = match &network {
             Some(network) => Arc::new(Lines(Arc::clone(network))),
@@ -111,6 +110,11 @@ impl Sdfs {
     pub(super) fn own_term(&self) -> Result<Term> {
         let term = self.lead().borrow().own_term;
         term.ok_or_else(|| self.name_the_missing(FsError::NotLeading))
+    }
+
+    /// Returns the way to the other masters, where there may be any.
+    pub(super) fn network(&self) -> Option<&Network> {
+        self.inner.network.as_deref()
     }
 
     /// Returns the nodes that answer.
@@ -241,10 +245,12 @@ impl Sdfs {
         Ok(())
     }
 
-    /// Refuses what would eat into what is held back of the disk. The kernel knows that without the disk, in less time
+    /// Refuses what would eat into what is held back of this disk, or of most masters'. The kernel knows that without the disk, in less time
     /// than it takes to wake another thread.
     pub(crate) fn check_space(&self, needed_bytes: u64) -> Result<()> {
-        self.inner.config.disk.check_space(&self.inner.config.directory, needed_bytes)
+        self.inner.config.disk.check_space(&self.inner.config.directory, needed_bytes)?;
+        let voters = || self.lead().borrow().voters.clone();
+        self.network().map_or(Ok(()), |network| network.check_space(voters))
     }
 
     /// Finds out what the index chunks list that have not been read yet.

@@ -21,7 +21,7 @@ const RETIRE_INTERVAL: Duration = Duration::from_millis(250);
 /// Reads the log of a master, or begins one and with it a cluster. Blocks on the disk.
 pub(super) fn read_log(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
     let log = read_or_renew(data, config)?;
-    if original::is_copy(data.path()) {
+    if original::is_copy(data.path(), log.directory()) {
         // One that neither votes with others nor runs the original's jobs a second time does no harm.
         let is_harmless = log.is_only_of(data.identity().node_id) && !config.takes_up;
         return if is_harmless {
@@ -30,7 +30,7 @@ pub(super) fn read_log(data: &mut DataDirectory, config: &Config) -> Result<Stor
             Err(StartError::Copied(data.path().display().to_string()))
         };
     }
-    if let Err(error) = original::mark(data.path()) {
+    if let Err(error) = original::mark(log.directory()).and_then(|()| original::mark(data.path())) {
         tracing::warn!(%error, "copies of the data directory may not be told from it");
     }
     Ok(log)

@@ -12,8 +12,13 @@ use std::time::UNIX_EPOCH;
 
 const FILE: &str = "original";
 
+/// Tells whether a data directory is a copy, or the directory of its log. Without its own mark it is taken for neither.
+pub(super) fn is_copy(data: &Path, log: &Path) -> bool {
+    data.join(FILE).exists() && [data, log].into_iter().any(has_other_mark)
+}
+
 /// Tells whether a directory has the mark of another one, or an earlier one of its own.
-pub(super) fn is_copy(directory: &Path) -> bool {
+fn has_other_mark(directory: &Path) -> bool {
     let path = directory.join(FILE);
     let found = fs::read_to_string(&path).ok().zip(fs::metadata(&path).ok());
     found.is_some_and(|(said, file)| said != fingerprint(&file))

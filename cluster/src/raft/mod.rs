@@ -332,8 +332,12 @@ impl Raft {
         }
     }
 
-    /// Takes entries back that were to be saved, which nobody else can know of yet.
-    pub(crate) fn withdraw(&mut self) {
+    /// Takes entries back that could not be saved, as if they had never come; the promises of their [`Work`] are not to
+    /// be sent. A leader whose entries others may have leads no more, so that it gives their places to no others.
+    pub(crate) fn withdraw(&mut self, now: Instant) {
+        if self.leads() && !self.is_alone() {
+            self.stop_leading(now);
+        }
         self.log.cut_from(self.saved + 1);
         self.written = self.saved;
     }

@@ -135,7 +135,7 @@ impl World {
     /// Does a node's work as its driver does, and may crash in the midst of it.
     fn work(&mut self, node: usize) {
         while let Some(raft) = &mut self.nodes[node].raft {
-            let work = raft.take_work();
+            let mut work = raft.take_work();
             if work.is_empty() {
                 break;
             }
@@ -145,8 +145,15 @@ impl World {
                 self.nodes[node].raft = None;
                 return;
             }
-            self.nodes[node].disk.save(work.ballot, work.entries);
-            if let Some(raft) = &mut self.nodes[node].raft {
+            let is_full = work.ballot.is_none()
+                && !work.entries.is_empty()
+                && self.random.random_bool(self.trouble / 20.0);
+            let Node { raft: Some(raft), disk, .. } = &mut self.nodes[node] else { return };
+            if is_full && !raft.is_alone() {
+                raft.withdraw(self.now);
+                work.promises.clear();
+            } else {
+                disk.save(work.ballot, work.entries);
                 raft.saved(self.now);
             }
             self.send_all(node, work.promises);

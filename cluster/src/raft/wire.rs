@@ -100,13 +100,13 @@ pub(crate) fn message_to_wire(from: Uuid, message: &Message) -> masters::LogMess
         Kind::Read { read, index } => Written::Read(masters::Read { read: *read, index: *index }),
         Kind::TakeOver => Written::TakeOver(masters::TakeOver {}),
     };
-    masters::LogMessage { from: bytes(from), term: message.term, kind: Some(kind) }
+    masters::LogMessage { from: bytes(from), term: message.term, kind: Some(kind), space: None }
 }
 
 /// Reads what a node tells this one; `None` where it makes no sense.
 pub(crate) fn message_from_wire(message: masters::LogMessage) -> Option<(Uuid, Message)> {
     use masters::log_message::Kind as Written;
-    let masters::LogMessage { from, term, kind } = message;
+    let masters::LogMessage { from, term, kind, .. } = message;
     let kind = match kind? {
         Written::Ask(masters::Ask { preliminary, last }) => {
             Kind::Ask { preliminary, last: last.unwrap_or_default().into() }

@@ -182,6 +182,11 @@ async fn a_copy_of_a_voter_does_not_vote_until_somebody_says_that_it_is_the_newe
     fs::remove_file(quorum.path("c/original")).unwrap();
     quorum.start("c").await;
     quorum.put("again", 1).await;
+
+    quorum.kill("c").await;
+    fs::remove_dir_all(quorum.path("c/sdfs/records")).unwrap();
+    copy(&quorum, "old/sdfs/records", "c/sdfs/records").await;
+    quorum.fails("master --listen 127.0.0.1:0 --data c", "data directory c is a copy").await;
 }
 
 #[tokio::test]

@@ -110,7 +110,8 @@ impl dyn Disk {
 }
 
 impl Space {
-    fn check(self, needed_bytes: u64) -> Result<()> {
+    /// Refuses a write that would eat into what is held back.
+    pub(crate) fn check(self, needed_bytes: u64) -> Result<()> {
         let Self { available_bytes, total_bytes } = self;
         let reserved_bytes = (total_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES);
         if available_bytes < needed_bytes.saturating_add(reserved_bytes) {

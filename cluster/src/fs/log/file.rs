@@ -91,6 +91,13 @@ impl Log {
         let bytes = disk.read(path).map_err(FsError::io(format!("read {name}")))?;
         let header = Header::decode(FileKind::Log, &bytes, &name)?;
         let frames = scan(&bytes, header.salt, header.sequence, &name)?;
+        if let cut @ 1.. = bytes.len() - frames.end {
+            tracing::warn!(
+                log = name,
+                bytes = cut,
+                "the log's last write is torn or damaged, and is cut off"
+            );
+        }
         let next = header.sequence + frames.payloads.len() as u64;
         let log = Self::at(disk, path.to_owned(), header.salt, next, frames.end as u64)
             .and_then(|mut log| log.cut_tail().map(|()| log))
@@ -160,6 +167,10 @@ impl Log {
     /// Returns the number that the next frame will have.
     pub(crate) fn next_sequence(&self) -> u64 {
         self.next_sequence
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.length == HEADER_BYTES as u64
     }
 
     /// Returns the log's size in bytes.

@@ -16,6 +16,8 @@ use crate::raft::{Ballot, Entry, Group};
 
 /// Where log and snapshots are, in the directory of a node's files.
 pub(super) const DIRECTORY: &str = "records";
+/// Less is not worth a snapshot, however full the disk is.
+const WASTED_BYTES_MIN: u64 = 256 << 10;
 /// A file that says that the log is no longer that of its cluster.
 const SUPERSEDED_FILE: &str = "superseded";
 const SUPERSEDED: &str = "the masters were recovered or restored without this one";
@@ -81,6 +83,23 @@ impl Journal {
     /// Tells whether it is time for a snapshot.
     pub(crate) fn is_long(&self) -> bool {
         self.snapshot.is_none() && self.log.length() > self.snapshot_after_bytes
+    }
+
+    /// Tells whether the disk is full, and a snapshot of at most so many bytes would both fit and free half of what is here.
+    pub(super) fn wastes_room(&self, snapshot_bytes: impl FnOnce() -> u64) -> bool {
+        let is_idle = self.snapshot.is_none() && !self.log.is_empty();
+        let space = is_idle.then(|| self.disk.space(&self.directory).ok()).flatten();
+        let Some(space) = space.filter(|space| space.is_full()) else { return false };
+        let files = ["snapshot-", "log-"].map(|kind| numbered(&self.disk, &self.directory, kind));
+        let files = files.into_iter().flatten().flatten();
+        let stored_bytes: u64 = files.filter_map(|(_, path)| self.disk.length(&path).ok()).sum();
+        let needed_bytes = snapshot_bytes();
+        needed_bytes < space.available_bytes && 2 * needed_bytes + WASTED_BYTES_MIN < stored_bytes
+    }
+
+    /// Returns where its files are.
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Begins a new file, and in the background a snapshot of all that the ones before say. Where that is not

@@ -228,7 +228,8 @@ impl Replica {
     }
 
     async fn ask<T>(&self, asked: impl FnOnce(oneshot::Sender<T>) -> Asked) -> Result<T> {
-        let gone = || FsError::Failed { reason: "its thread has ended".into() };
+        // The node is stopping, and another one may answer.
+        let gone = || FsError::Unsettled;
         let queue = self.asked.as_ref().ok_or_else(gone)?;
         let (reply, replied) = oneshot::channel();
         queue.send(asked(reply)).await.map_err(|_| gone())?;

@@ -4,6 +4,7 @@
 //! a majority. So it begins a new *timeline*, a range of terms beyond all before. A master that hears of a later
 //! timeline than its own stops for good.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -72,6 +73,11 @@ impl StoredLog {
         let (journal, known) =
             Journal::open(Arc::clone(disk), directory, *snapshot_after_bytes, group)?;
         Ok(Self { journal, known })
+    }
+
+    /// Returns where its files are.
+    pub(crate) fn directory(&self) -> &Path {
+        self.journal.directory()
     }
 
     /// Returns where it ends.

@@ -1,6 +1,7 @@
 //! The way to the other masters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -16,11 +17,13 @@ use uuid::Uuid;
 
 use crate::deadline::Connection;
 use crate::exchange::MAX_MESSAGE_BYTES;
-use crate::fs::error::Result;
+use crate::fs::Config;
+use crate::fs::disk::{DiskRef, Space};
+use crate::fs::error::{FsError, Result};
 use crate::fs::log::known::{Known, Replay};
 use crate::fs::log::replica::Peers as LogPeers;
 use crate::fs::peers::{Peers, remote};
-use crate::raft::{Group, Message, wire};
+use crate::raft::{Group, Kind, Message, wire};
 
 /// Messages that wait for a connection; more are lost.
 const QUEUE: usize = 256;
@@ -34,11 +37,55 @@ pub(crate) struct Network {
     peers: Arc<Peers>,
     runtime: Handle,
     lines: Mutex<BTreeMap<Uuid, mpsc::Sender<proto::LogMessage>>>,
+    /// Where this master's log is.
+    disk: (DiskRef, PathBuf),
+    /// The masters that are down to what is held back of their disks, as they said last.
+    full: Mutex<BTreeMap<Uuid, FsError>>,
 }
 
 impl Network {
-    pub(crate) fn new(own: Uuid, peers: Arc<Peers>, runtime: Handle) -> Self {
-        Self { own, peers, runtime, lines: Mutex::default() }
+    pub(crate) fn new(config: &Config, runtime: Handle) -> Self {
+        let (peers, disk) =
+            (Arc::new(Peers::of(config)), (Arc::clone(&config.disk), config.directory.clone()));
+        Self {
+            own: config.node,
+            peers,
+            runtime,
+            lines: Mutex::default(),
+            disk,
+            full: Mutex::default(),
+        }
+    }
+
+    /// Notes how much room a master has.
+    pub(super) fn note_space(&self, node: Uuid, space: proto::Space) {
+        let proto::Space { available_bytes, total_bytes } = space;
+        let mut full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
+        match (Space { available_bytes, total_bytes }).check(0) {
+            Ok(()) => full.remove(&node),
+            Err(error) => full.insert(node, error),
+        };
+    }
+
+    /// Refuses a write that most voters could take only out of what is held back of their disks.
+    ///
+    /// # Errors
+    /// `Full`.
+    pub(crate) fn check_space(&self, voters: impl FnOnce() -> BTreeSet<Uuid>) -> Result<()> {
+        let full = self.full.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if full.is_empty() {
+            return Ok(());
+        }
+        let (voters, alive) = (voters(), self.peers.alive());
+        let has_room = |voter: &&Uuid| {
+            **voter == self.own || (alive.contains_key(voter) && !full.contains_key(voter))
+        };
+        match voters.iter().find_map(|voter| full.get(voter)) {
+            Some(error) if 2 * voters.iter().filter(has_room).count() <= voters.len() => {
+                Err(error.clone())
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the way to all nodes.
@@ -80,7 +127,14 @@ pub(crate) struct Lines(pub(crate) Arc<Network>);
 
 impl LogPeers for Lines {
     fn send(&self, to: Uuid, message: Message) {
-        let message = wire::message_to_wire(self.0.own, &message);
+        let (disk, directory) = &self.0.disk;
+        let space =
+            matches!(message.kind, Kind::Appended { .. }).then(|| disk.space(directory).ok());
+        let space = space.flatten().map(|Space { available_bytes, total_bytes }| proto::Space {
+            available_bytes,
+            total_bytes,
+        });
+        let message = proto::LogMessage { space, ..wire::message_to_wire(self.0.own, &message) };
         let mut lines = self.0.lines.lock().unwrap_or_else(PoisonError::into_inner);
         let line = lines.entry(to).or_insert_with(|| self.0.line_to(to));
         // A node that is slow or gone misses some.

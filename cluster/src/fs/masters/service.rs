@@ -30,8 +30,12 @@ impl Masters for MastersServer {
     ) -> Result<Response<proto::FollowReply>, Status> {
         let mut messages = request.into_inner();
         while let Some(message) = messages.message().await? {
+            let space = message.space;
             let (from, message) = wire::message_from_wire(message)
                 .ok_or_else(|| Status::invalid_argument("a message that is none"))?;
+            if let Some((network, space)) = self.0.network().zip(space) {
+                network.note_space(from, space);
+            }
             self.0.replica().hear(from, message).await;
         }
         Ok(Response::new(proto::FollowReply {}))

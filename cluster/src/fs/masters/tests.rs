@@ -20,6 +20,7 @@ use uuid::Uuid;
 use super::MastersServer;
 use crate::dial::Caller;
 use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::fs::disk::Space;
 use crate::fs::disk::simulated::{Call, SimulatedDisk};
 use crate::fs::records::record::ChunkRef;
 use crate::fs::{ChunksServer, Config, Masters, Sdfs, SdfsStore, StoredLog};
@@ -351,4 +352,51 @@ async fn writes_that_come_during_a_sync_share_the_next() {
     };
     let syncs = cluster.count_syncs(write).await;
     assert!(syncs.iter().all(|syncs| (1..=2).contains(syncs)), "{syncs:?}");
+}
+
+fn leave(disk: &SimulatedDisk, available_bytes: u64) {
+    disk.set_space(Space { available_bytes, total_bytes: 1_000_000 });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_are_refused_while_most_masters_are_full_and_all_else_goes_on() {
+    let cluster = Cluster::start(3).await;
+    let (files, path) = (cluster.files().await, Path::from("file"));
+    let put = || files.put(&path, "rain".into());
+    put().await.unwrap();
+    let followers = (0..3).filter(|number| Some(*number) != cluster.leader());
+    let disks: Vec<_> = followers.map(|number| &cluster.disks[number]).collect();
+    disks.iter().for_each(|disk| leave(disk, 49_000));
+    let refused = loop {
+        if let Err(error) = put().await {
+            break error;
+        }
+    };
+    assert!(refused.to_string().contains("disk is full"), "{refused}");
+    assert_eq!(files.get(&path).await.unwrap().bytes().await.unwrap(), "rain");
+    files.delete(&path).await.unwrap();
+    leave(disks[0], 900_000);
+    while put().await.is_err() {
+        SystemClock.sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_that_could_not_write_its_log_catches_up_once_it_has_room() {
+    let cluster = Cluster::start(3).await;
+    let files = cluster.files().await;
+    let full = (0..3).find(|number| Some(*number) != cluster.leader()).unwrap();
+    leave(&cluster.disks[full], 0);
+    let tries = cluster.disks[full].count(Call::Write);
+    // Beyond the reserve of its log.
+    for number in 0..4 {
+        files.put(&Path::from(number.to_string()), vec![1; 30_000].into()).await.unwrap();
+    }
+    while cluster.disks[full].count(Call::Write) < tries + 10 {
+        SystemClock.sleep(Duration::from_millis(10)).await;
+    }
+    leave(&cluster.disks[full], 900_000);
+    let fs = &cluster.running[full].as_ref().unwrap().fs;
+    fs.catch_up().await.unwrap();
+    assert_eq!(fs.table().records().0.len(), 4);
 }

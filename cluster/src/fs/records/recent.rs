@@ -61,7 +61,7 @@ impl Recent {
     }
 
     /// Returns all, in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Answered> {
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = Answered> {
         self.in_order.iter().copied()
     }
 }

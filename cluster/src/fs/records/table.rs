@@ -128,6 +128,16 @@ impl Table {
         self.state().records.inline_bytes()
     }
 
+    /// Returns about how long a snapshot would be, rather more than less.
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        const RECORD_BYTES: u64 = 300;
+        const REQUEST_BYTES: u64 = 40;
+        let State { records, recent, .. } = &*self.state();
+        records.inline_bytes()
+            + RECORD_BYTES * records.len() as u64
+            + REQUEST_BYTES * recent.iter().len() as u64
+    }
+
     /// Returns who has chunks.
     pub(crate) fn epoch(&self) -> Arc<Epoch> {
         Arc::clone(&self.state().epoch)

@@ -23,7 +23,7 @@ use crate::fs::chunks::references::{Pins, References};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Command, Request};
 use crate::fs::records::table::Table;
-use crate::raft::{self, Content, Entry, Group, Index, Message, Raft, Work};
+use crate::raft::{self, Ballot, Content, Entry, Group, Index, Message, Raft, Work};
 
 /// The most requests that share a write.
 const REQUESTS_TOGETHER: usize = 256;
@@ -66,6 +66,8 @@ pub(super) struct Keeper {
     /// Where others answer.
     answers: mpsc::WeakSender<Asked>,
     is_fetching: bool,
+    /// Whether the last entries did not fit onto the disk.
+    is_refusing: bool,
     proposed: Proposals,
     /// Reads of which it is not known yet up to where the table has to be, by their numbers.
     reads: BTreeMap<u64, Reading>,
@@ -105,6 +107,7 @@ impl Keeper {
             runtime,
             answers,
             is_fetching: false,
+            is_refusing: false,
             proposed: Proposals::default(),
             reads: BTreeMap::new(),
             read: 0,
@@ -273,24 +276,14 @@ impl Keeper {
                 // They are saved already, and their clients need not wait for the disk once more.
                 decided.drain(..).for_each(|entry| self.apply(entry));
             }
-            if ballot.is_some() || !entries.is_empty() {
-                match self.journal.save(ballot, &entries) {
-                    Ok(()) => self.raft.saved(self.clock.instant()),
-                    Err(AppendError::Refused(error))
-                        if self.raft.is_alone() && ballot.is_none() =>
-                    {
-                        // Nobody knows of them.
-                        self.raft.withdraw();
-                        self.proposed.refuse_from(entries[0].at.index, &error);
-                        continue;
-                    }
-                    Err(error) => {
-                        self.give_up(&error.into_error());
-                        break;
-                    }
+            match self.save(ballot, &entries) {
+                Ok(true) => self.send(promises),
+                Ok(false) => {}
+                Err(error) => {
+                    self.give_up(&error.into_error());
+                    break;
                 }
             }
-            self.send(promises);
             for entry in decided {
                 self.apply(entry);
             }
@@ -303,6 +296,30 @@ impl Keeper {
             }
         }
         self.tell_lead();
+    }
+
+    /// Saves what there is to save, and tells whether it has. Entries for which the disk has no room come again.
+    fn save(&mut self, ballot: Option<Ballot>, entries: &[Entry]) -> Result<bool, AppendError> {
+        if ballot.is_none() && entries.is_empty() {
+            return Ok(true);
+        }
+        let error = match self.journal.save(ballot, entries) {
+            Ok(()) => {
+                self.raft.saved(self.clock.instant());
+                self.is_refusing = false;
+                return Ok(true);
+            }
+            Err(AppendError::Refused(error)) if ballot.is_none() => error,
+            Err(error) => return Err(error),
+        };
+        if self.raft.is_alone() {
+            // Nobody knows of them.
+            self.proposed.refuse_from(entries[0].at.index, &error);
+        } else if !std::mem::replace(&mut self.is_refusing, true) {
+            tracing::warn!(%error, "this master falls behind the others until it can write its log");
+        }
+        self.raft.withdraw(self.clock.instant());
+        Ok(false)
     }
 
     fn send(&self, messages: Vec<(Uuid, Message)>) {

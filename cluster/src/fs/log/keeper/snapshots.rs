@@ -59,7 +59,7 @@ impl Keeper {
         let kept_bytes = if self.raft.is_alone() { 0 } else { KEPT_BYTES };
         self.raft.forget_all_but(kept_bytes);
         if self.failed.is_none()
-            && self.journal.is_long()
+            && (self.journal.is_long() || self.journal.wastes_room(|| self.table.snapshot_bytes()))
             && let Some(known) = self.know()
             && let Err(error) = self.journal.shorten(known)
         {
