@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::BatchCoalescer;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
@@ -337,7 +337,9 @@ impl Gather {
         // An estimate, as if all rows were alike.
         self.bytes_waiting = (self.bytes_waiting / self.rows_waiting.max(1)) * left;
         self.rows_waiting = left;
-        let mut columns = rows.columns().to_vec();
+        let (_, mut columns, _) = rows.into_parts();
+        // There is room for a whole batch, and a mebibyte for each column of texts: whoever keeps the rows would keep that.
+        columns.iter_mut().for_each(Array::shrink_to_fit);
         let hashes = columns.pop_if(|_| !self.hashed.is_empty());
         let weights = columns.pop_if(|_| self.weighted);
         let rows = with_columns(&self.schema, columns, num_rows)?;
@@ -365,13 +367,14 @@ fn with_columns(
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::Int64Array;
+    use arrow::array::{Int64Array, StringViewArray};
 
     use super::*;
+    use crate::StageId;
+    use crate::held::held_bytes;
+    use crate::task::{Receiver as ChannelReceiver, channel};
 
     const NOW: Instant = Instant::from_millis(0);
-    use crate::StageId;
-    use crate::task::{Receiver as ChannelReceiver, channel};
 
     fn writer(partitioning: Partitioning, receivers: usize) -> (EdgeWriter, Vec<ChannelReceiver>) {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
@@ -468,5 +471,21 @@ mod tests {
         }
         assert_eq!(counts.len(), 1000);
         assert!(counts.values().all(|(_, count)| *count == 4));
+    }
+
+    #[test]
+    fn rows_that_trickle_hold_no_room_for_others() {
+        let texts = (0..100).map(|row| format!("a text too long for a view, row {row}"));
+        let texts: ArrayRef = Arc::new(StringViewArray::from_iter_values(texts));
+        let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(0..100));
+        let rows = RecordBatch::try_from_iter([("text", texts), ("n", numbers)]).unwrap();
+        let mut gather = Gather::new(&rows.schema(), ChangelogMode::AppendOnly, &[]);
+        for row in (0..100).map(|at| rows.slice(at, 1)) {
+            gather.push(Batch::insert(row.clone())).unwrap();
+            gather.finish().unwrap();
+            let sent = gather.next_completed().unwrap().unwrap();
+            assert_eq!(sent.rows(), &row);
+            assert!(held_bytes(sent.rows()) < 200, "{}", held_bytes(sent.rows()));
+        }
     }
 }
