@@ -207,7 +207,9 @@ mod tests {
         let all = rows([numbers(10_000)]);
         let parts = [all.slice(0, 10), all.slice(10, 10)];
         let mut ledger = Ledger::default();
-        parts.iter().for_each(|part| ledger.add(part));
+        for part in &parts {
+            ledger.add(part);
+        }
         for part in &parts {
             assert_eq!(ledger.bytes(), held_bytes(&all));
             ledger.remove(part);

@@ -92,7 +92,7 @@ pub(super) fn rewrite_call(function: &Function) -> Option<Result<Expr, SqlError>
         "IF" => conditional(next(), next(), next()),
         "RAND_INTEGER" => snippet::expression("CAST(RANDOM() * $0 AS INT)", &[next()], None),
         "CEILING" => call("ceil", vec![next()], span),
-        "TIMESTAMPADD" => return Some(timestamp_add(&next(), next(), next(), span)),
+        "TIMESTAMPADD" => return Some(timestamp_add(&next(), &next(), next(), span)),
         // SQL counts weekdays from Sunday = 1, Postgres and DataFusion from 0.
         "DAYOFWEEK" => {
             let one = Expr::Value(Value::Number("1".to_owned(), false).with_span(span));
@@ -196,7 +196,7 @@ fn extract(field: DateTimeField, expr: Expr) -> Expr {
 const UNITS: &[&str] = &["SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "QUARTER", "YEAR"];
 
 /// TIMESTAMPADD(unit, number, time) adds so many intervals of the unit.
-fn timestamp_add(unit: &Expr, number: Expr, time: Expr, span: Span) -> Result<Expr, SqlError> {
+fn timestamp_add(unit: &Expr, number: &Expr, time: Expr, span: Span) -> Result<Expr, SqlError> {
     let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(unit), .. }) = unit else {
         let message = "TIMESTAMPADD takes a unit such as SECOND";
         return Err(SqlError::at(SqlErrorCode::Type, span, message));
@@ -207,7 +207,7 @@ fn timestamp_add(unit: &Expr, number: Expr, time: Expr, span: Span) -> Result<Ex
         let units = format!("it takes {}", UNITS.join(", "));
         return Err(error.with_help(units).with_suggestion(suggest(unit, UNITS.iter().copied())));
     }
-    let (op, magnitude) = match &number {
+    let (op, magnitude) = match number {
         Expr::UnaryOp { op: UnaryOperator::Minus, expr } => (BinaryOperator::Minus, &**expr),
         other => (BinaryOperator::Plus, other),
     };

@@ -166,8 +166,9 @@ impl Text<'_> {
         }
         if !keys.is_empty() {
             let keys = outputs[..keys.len()].join(", ");
+            let keys = if *rollup { format!("ROLLUP ({keys})") } else { keys };
             text += " GROUP BY ";
-            text += &if *rollup { format!("ROLLUP ({keys})") } else { keys };
+            text += &keys;
         }
         if let Some(having) = having {
             text += " HAVING ";

@@ -366,7 +366,9 @@ async fn writes_are_refused_while_most_masters_are_full_and_all_else_goes_on() {
     put().await.unwrap();
     let followers = (0..3).filter(|number| Some(*number) != cluster.leader());
     let disks: Vec<_> = followers.map(|number| &cluster.disks[number]).collect();
-    disks.iter().for_each(|disk| leave(disk, 49_000));
+    for disk in &disks {
+        leave(disk, 49_000);
+    }
     let refused = loop {
         if let Err(error) = put().await {
             break error;
