@@ -12,7 +12,7 @@ use super::attempt::Attempt;
 use super::delta_chain::DeltaChain;
 use super::reporter::failed_report;
 use super::snapshots::Gathered;
-use super::state_files::{PartWriter, parts};
+use super::state_files::{PART_BYTES, PartWriter, bytes_of, parts};
 use super::{Shared, progress};
 
 /// Stores what all tasks here keep at a checkpoint, and returns the report of it.
@@ -26,8 +26,10 @@ pub(super) async fn report(
     epoch: Epoch,
     gathered: Gathered,
 ) -> Result<SnapshotReport> {
-    let Gathered { tables, splits, committables, holds: _holds, held_bytes, counts, alignment } =
-        gathered;
+    let Gathered { tables, splits, committables, holds, held_bytes, counts, alignment } = gathered;
+    // One part at a time is there twice more: in the order of its key groups, and as a file.
+    let encoded_bytes = 2 * bytes_of(&tables).min(PART_BYTES);
+    let _encoded = holds.first().map(|hold| hold.beside(encoded_bytes)).transpose()?;
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
     let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
     let (state, reserved, failure) = match write(chain, tables, &mut writer).await {

@@ -192,7 +192,7 @@ impl WindowAggregate {
     }
 
     fn fire(&mut self, window: Span, out: &mut Output) -> Result<()> {
-        out.expect(self.slices.bytes_within(window))?;
+        out.expect(self.slices.bytes_to_fire(window))?;
         let (columns, groups) = match cut(self.window) {
             None => self.slices.take(&[window])?,
             Some(cut) => self.fire_slices(cut, window)?,

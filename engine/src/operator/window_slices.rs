@@ -177,8 +177,12 @@ impl Slices {
         found.filter(|span| span.start >= window.start).collect()
     }
 
-    /// Returns what the slices within a window hold, in bytes.
-    pub(super) fn bytes_within(&self, window: Span) -> usize {
+    /// Returns what it takes to make a window's results, in bytes, beside what is held.
+    pub(super) fn bytes_to_fire(&self, window: Span) -> usize {
+        // A whole window that a checkpoint has sealed is merged anew before its results are made.
+        if let Some(whole) = self.by_span.get(&window).filter(|slice| !slice.parts.is_empty()) {
+            return 2 * whole.held_bytes;
+        }
         let slices = self.within(window).into_iter().filter_map(|span| self.by_span.get(&span));
         slices.map(|slice| slice.held_bytes).sum()
     }
