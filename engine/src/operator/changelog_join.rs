@@ -1,6 +1,6 @@
 //! Streams joined without a bound on time.
 
-use arrow::array::{BooleanArray, Int8Array, RecordBatch};
+use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
 
 use super::AT_ONCE;
@@ -12,6 +12,7 @@ use super::join::kept_state::Side;
 use super::join::keys::{hash_keys, without_nulls};
 use super::join::pairs::{Pairs, Stored};
 use super::join::shape::{JoinShape, Role};
+use super::join::weights::{changed, retractions_first, weighted};
 use super::{Operator, OperatorContext, Output};
 use crate::batch::Batch;
 use crate::graph::{ChangelogJoinSpec, OperatorNode};
@@ -118,11 +119,8 @@ impl ChangelogJoin {
     /// Begins to join these. What is taken back comes out first, so that whoever goes by a key sees the new row last.
     fn begin(&mut self, out: &mut Output) -> Result<()> {
         let Some((side, batch, hashes)) = self.next_rows()? else { return Ok(()) };
-        let (arrived, alone) = self.admit(side, batch, hashes)?;
+        let (arrived, alone) = self.admit(side, batch, hashes, out)?;
         let arrived = self.sides[side].count(arrived, self.now)?;
-        if let Some(alone) = &alone {
-            out.push(only(alone, -1)?)?;
-        }
         let partners = &self.sides[side].partners;
         let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
         self.emit_alone(side, &arrived, -1, had_partner, out)?;
@@ -145,8 +143,8 @@ impl ChangelogJoin {
         }
         let Probing { arrived, alone, found, .. } = probing;
         self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
-        if let Some(alone) = &alone {
-            out.push(only(alone, 1)?)?;
+        if let Some(alone) = alone {
+            out.push(alone)?;
         }
         self.keep(side, arrived, &found)
     }
@@ -157,12 +155,13 @@ impl ChangelogJoin {
     }
 
     /// Divides a batch into rows that may have partners and those that a null keeps from it, as they
-    /// come out.
+    /// come out; of these, it emits the retractions that need not wait.
     fn admit(
         &mut self,
         side: usize,
         batch: Batch,
         hashes: Vec<u64>,
+        out: &mut Output,
     ) -> Result<(Arrived, Option<Batch>)> {
         let mut alone = None;
         let mut batch = match &mut self.expiry {
@@ -173,7 +172,10 @@ impl ChangelogJoin {
         if let Some(valid) = without_nulls(batch.rows(), keys) {
             if self.shape.roles[side].emits_unmatched() {
                 let others = batch.filter(&BooleanArray::new(!valid.inner(), None))?;
-                alone = Some(others.with_rows(self.shape.alone(side, others.rows())?)?);
+                let [first, rest] = retractions_first(others)?
+                    .map(|part| part.with_rows(self.shape.alone(side, part.rows())?));
+                out.push(first?)?;
+                alone = Some(rest?);
             }
             batch = batch.filter(&BooleanArray::new(valid.into_inner(), None))?;
         }
@@ -349,36 +351,6 @@ fn count_partners(
         turned.partition(|(number, _)| partners[*number as usize] > 0);
     let stored = |turned: Vec<(u32, Stored)>| turned.into_iter().map(|(_, it)| it).collect();
     Turned { first: stored(first), last: stored(last) }
-}
-
-/// Makes a batch of rows that all come or are all taken back.
-fn weighted(rows: RecordBatch, weight: i8) -> Result<Batch> {
-    if weight > 0 {
-        return Ok(Batch::insert(rows));
-    }
-    let weights = Int8Array::from_value(weight, rows.num_rows());
-    Batch::changes(rows, weights)
-}
-
-/// Gives pairs the weights of their probing rows.
-fn changed(rows: RecordBatch, arrived: &Arrived, probes: &[u32]) -> Result<Batch> {
-    if arrived.weights.is_none() {
-        return Ok(Batch::insert(rows));
-    }
-    let weights = probes.iter().map(|row| arrived.weight(*row as usize));
-    Batch::changes(rows, Int8Array::from_iter_values(weights))
-}
-
-/// Keeps the rows of a batch that come, or those that are taken back.
-fn only(batch: &Batch, weight: i8) -> Result<Batch> {
-    match batch.weights() {
-        None if weight > 0 => Ok(batch.clone()),
-        None => Ok(batch.slice(0, 0)),
-        Some(weights) => {
-            let mask = weights.values().iter().map(|other| Some(*other == weight)).collect();
-            batch.filter(&mask)
-        }
-    }
 }
 
 impl Operator for ChangelogJoin {

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use arrow::array::UInt32Array;
+use arrow::array::{Int8Array, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use datafusion::common::JoinType;
 use proptest::prelude::*;
@@ -60,6 +60,13 @@ fn a_row_without_partner_is_taken_back_when_one_comes() {
     assert_eq!(test.lines(), ["- 1 10 1 5", "+ 1 10 1 7"]);
     test.rows_at(1, "- 1 7");
     assert_eq!(test.lines(), ["- 1 10 1 7", "+ 1 10 ~ ~"]);
+}
+
+#[test]
+fn a_row_with_a_null_key_is_not_taken_back_before_it_has_come_out() {
+    let mut test = small(JoinType::Left, [RETRACT; 2]);
+    test.rows_at(0, "+ ~ 1\n + 5 2\n - ~ 1\n - ~ 3");
+    assert_eq!(test.lines(), ["- ~ 3 ~ ~", "+ 5 2 ~ ~", "+ ~ 1 ~ ~", "- ~ 1 ~ ~"]);
 }
 
 #[test]

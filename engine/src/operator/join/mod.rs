@@ -19,3 +19,4 @@ pub(super) mod state;
 pub(super) mod table;
 #[cfg(test)]
 pub(super) mod testing;
+pub(super) mod weights;
