@@ -5,14 +5,16 @@
 //! of them the table may stay open for a while or for ever.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
+use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 
 use super::counted::{option, wrong_option};
-use super::filesystem::CHANGELOG_COLUMN;
+use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
@@ -28,6 +30,7 @@ pub const OPTIONS: &[&str] = &[
     "batch-interval-ms",
     "stays-open-ms",
     CHANGELOG_COLUMN,
+    CHANGELOG_MODE,
 ];
 
 /// Hands out the rows of a table's definition.
@@ -89,7 +92,7 @@ fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> Result<Option<
 }
 
 fn decode(rows: &str, table: &str, schema: &SchemaRef) -> Result<Vec<RecordBatch>> {
-    let mut batches = Vec::new();
+    let (mut batches, mut place) = (Vec::new(), 0);
     let mut decoder = JsonDecoder::new(schema, 1);
     let mut lines = rows.lines().peekable();
     while let Some(line) = lines.next() {
@@ -107,10 +110,20 @@ fn decode(rows: &str, table: &str, schema: &SchemaRef) -> Result<Vec<RecordBatch
             });
         }
         if decoded.rows.num_rows() > 0 {
-            batches.push(decoded.rows);
+            let first = place;
+            place += decoded.rows.num_rows() as i64;
+            batches.push(with_places(decoded.rows, first..place)?);
         }
     }
     Ok(batches)
+}
+
+/// Fills the column that tells which of two upserts came last, where it is read.
+fn with_places(rows: RecordBatch, places: Range<i64>) -> Result<RecordBatch> {
+    let Ok(column) = rows.schema_ref().index_of(ORDER_COLUMNS[2]) else { return Ok(rows) };
+    let (schema, mut columns, _) = rows.into_parts();
+    columns[column] = Arc::new(Int64Array::from_iter_values(places));
+    RecordBatch::try_new(schema, columns).map_err(|error| Error::compute("number upserts", error))
 }
 
 #[async_trait]
@@ -188,8 +201,6 @@ impl SplitReader for ValuesReader {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow::datatypes::{DataType, Field, Schema};
 
     use super::*;
