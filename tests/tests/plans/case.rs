@@ -20,6 +20,8 @@ pub(crate) struct Case {
     pub(crate) asks_batch: bool,
     /// After how many seconds it is restored.
     pub(crate) restored_after: u64,
+    /// The time to live of state, in seconds, which ends after the last row has been dealt with; 0 for none.
+    pub(crate) ttl_seconds: u64,
 }
 
 /// What is wrong, and how.
@@ -48,6 +50,7 @@ impl Case {
             root: generate::query(random),
             tables,
             asks_batch: true,
+            ttl_seconds: 0,
             restored_after: 1 + random.below(6) as u64,
         }
     }
@@ -57,19 +60,25 @@ impl Case {
         // Of tables that end, OVER is computed once, at the end.
         for table in &mut tables[..LOOKUP] {
             table.bounded = false;
+            table.add_odd_floats(random);
         }
-        tables.push(Table::changelog(random));
+        tables.extend([Table::changelog(random), Table::upserts(random)]);
+        let root = generate::query_of_updates(random);
+        // What expires before the end takes nothing back, but is missed by rows that come only then.
+        let is_settled = !root.has_times() && interpret::answer(&root, &tables, false).is_some();
+        let ttl_seconds = if is_settled && random.percent(50) { 60 } else { 7200 };
         // DataFusion by itself is wrong about constant conditions above totals, which are frequent here.
         Self {
-            root: generate::query_of_updates(random),
+            root,
             tables,
             asks_batch: false,
+            ttl_seconds: if random.percent(35) { ttl_seconds } else { 0 },
             restored_after: 1 + random.below(6) as u64,
         }
     }
 
     pub(crate) fn script(&self) -> String {
-        let mut script = String::new();
+        let mut script = format!("SET 'table.exec.state.ttl' = '{} s';\n", self.ttl_seconds);
         for (index, table) in self.tables.iter().enumerate() {
             script += &table.definition(index);
         }

@@ -97,12 +97,15 @@ impl Node {
             Op::Select { input, .. }
             | Op::Window { input, .. }
             | Op::Distinct { input, .. }
-            | Op::Unnest { input, .. } => {
+            | Op::Unnest { input, .. }
+            | Op::Limit { input, .. }
+            | Op::Drawn { input } => {
                 vec![input]
             }
             Op::Aggregate(aggregate) => vec![&mut aggregate.input],
             Op::Join(join) => vec![&mut join.left, &mut join.right],
             Op::Semi(semi) => vec![&mut semi.left, &mut semi.right],
+            Op::Subquery(subquery) => vec![&mut subquery.left, &mut subquery.right],
             Op::Union(left, right) => vec![left, right],
             Op::Set(set) => vec![&mut set.left, &mut set.right],
             Op::Over(over) => vec![&mut over.input],

@@ -14,6 +14,8 @@ pub(crate) const OPEN_MS: i64 = 3_600_000;
 pub(crate) const LOOKUP: usize = 2;
 /// The table whose lines are changes, each with its kind behind the columns.
 pub(crate) const CHANGELOG: usize = 3;
+/// The same with upserts by the first column.
+pub(crate) const UPSERTS: usize = 4;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Table {
@@ -67,6 +69,24 @@ impl Table {
             }
         }
         Self { name: "c", batches, precision: 3, bound_ms: 0, bounded: false, first_ms: 450 }
+    }
+
+    pub(crate) fn upserts(random: &mut Random) -> Self {
+        let mut table = Self { name: "u", first_ms: 550, ..Self::changelog(random) };
+        for line in table.batches.iter_mut().flatten() {
+            line[0] = Value::Int(random.between(0, 3));
+            line[3] = Value::Text((*random.pick(&["+I", "+U", "+U", "-D"])).to_owned());
+        }
+        table
+    }
+
+    /// Puts both zeros and NaN among the floats.
+    pub(crate) fn add_odd_floats(&mut self, random: &mut Random) {
+        for row in self.batches.iter_mut().flatten() {
+            if random.percent(40) {
+                row[3] = Value::Float(*random.pick(&[0.0, -0.0, f64::NAN]));
+            }
+        }
     }
 
     /// Returns the columns, PROCTIME() as the last of a stream.
@@ -123,6 +143,10 @@ impl Table {
         let (bound, bounded, first) = (self.bound_ms / 1000, self.bounded, self.first_ms);
         let (columns, changes) = match index {
             CHANGELOG => (columns.trim_end_matches(", ").to_owned(), " 'changelog.column' = 'op',"),
+            UPSERTS => (
+                columns + "PRIMARY KEY (k) NOT ENFORCED",
+                " 'changelog.column' = 'op', 'changelog.mode' = 'upsert',",
+            ),
             _ => (format!("{columns}WATERMARK FOR ts AS ts - INTERVAL '{bound}' SECOND"), ""),
         };
         format!(

@@ -3,7 +3,7 @@
 use super::table::Table;
 use super::tree::{
     Aggregate, Bound, Call, Cut, Function, Interval, Join, JoinKind, Node, Op, Over, OverCall,
-    Semi, Set,
+    Question, Semi, Set, Subquery,
 };
 
 /// For whom the text is.
@@ -102,7 +102,36 @@ impl Text<'_> {
                     "SELECT {head} FROM {from} CROSS JOIN UNNEST(ARRAY[{array}]) AS u (element)"
                 )
             }
+            Op::Subquery(subquery) => self.subquery(node, subquery),
+            Op::Limit { input, order_by, places } => {
+                let (head, order_by) = (head(node, names(input)), order(input, order_by));
+                let (from, count, offset) = (self.relation(input), places.len(), places.start);
+                format!("SELECT {head} FROM {from}{order_by} LIMIT {count} OFFSET {offset}")
+            }
+            Op::Drawn { input } => {
+                let (head, alias) = (head(node, names(input)), &input.alias);
+                let (from, first) = (self.relation(input), name(input, 0));
+                format!(
+                    "SELECT {head} FROM (SELECT *, RAND() AS drawn FROM {from}) AS {alias} \
+                     QUALIFY ROW_NUMBER() OVER (PARTITION BY drawn ORDER BY {first}) <= 1000000"
+                )
+            }
         }
+    }
+
+    fn subquery(&mut self, node: &Node, subquery: &Subquery) -> String {
+        let Subquery { left, right, correlated, question } = subquery;
+        let same =
+            correlated.iter().map(|(l, r)| format!("{} = {}", name(right, *r), name(left, *l)));
+        let rest = format!("FROM {}{}", self.relation(right), clause("WHERE", same, ""));
+        let answer = match question {
+            Question::Exists => format!("CAST(EXISTS (SELECT 1 {rest}) AS BIGINT)"),
+            Question::In(l, r) => {
+                format!("CAST({} IN (SELECT {} {rest}) AS BIGINT)", name(left, *l), name(right, *r))
+            }
+            Question::Scalar(call) => format!("(SELECT {} {rest})", call_text(call, right)),
+        };
+        format!("SELECT {} FROM {}", head(node, names(left).chain([answer])), self.relation(left))
     }
 
     fn set(&mut self, node: &Node, left: &Node, operator: &str, right: &Node) -> String {
@@ -115,10 +144,7 @@ impl Text<'_> {
     fn over(&mut self, node: &Node, over: &Over) -> String {
         let Over { input, keys, order_by, call, at_most } = over;
         let keys = clause("PARTITION BY", keys.iter().map(|key| name(input, *key)), ", ");
-        let order_by = order_by.iter().map(|(column, descending)| {
-            name(input, *column) + if *descending { " DESC NULLS LAST" } else { " NULLS FIRST" }
-        });
-        let window = keys + &clause("ORDER BY", order_by, ", ");
+        let window = keys + &order(input, order_by);
         let call = match call {
             OverCall::Session { gap_ms, is_end } => {
                 return self.session(node, over, *gap_ms, *is_end);
@@ -238,6 +264,13 @@ fn names(node: &Node) -> impl Iterator<Item = String> {
     (0..node.columns.len()).map(|column| name(node, column))
 }
 
+fn order(node: &Node, order_by: &[(usize, bool)]) -> String {
+    let items = order_by.iter().map(|(column, descending)| {
+        name(node, *column) + if *descending { " DESC NULLS LAST" } else { " NULLS FIRST" }
+    });
+    clause("ORDER BY", items, ", ")
+}
+
 /// Writes a clause after a space, or nothing where it has no items.
 fn clause(keyword: &str, items: impl Iterator<Item = String>, separator: &str) -> String {
     let items = items.collect::<Vec<_>>().join(separator);
@@ -277,6 +310,10 @@ fn call_text(call: &Call, input: &Node) -> String {
         Function::Min => format!("MIN({column})"),
         Function::Max => format!("MAX({column})"),
         Function::Average => format!("AVG({column})"),
+        Function::Variance => format!("VAR_POP({column})"),
+        Function::ListAgg => format!("LISTAGG({column}, '/' ORDER BY {column})"),
+        Function::First => format!("FIRST_VALUE({column} ORDER BY {column} NULLS LAST)"),
+        Function::Last => format!("LAST_VALUE({column} ORDER BY {column} NULLS FIRST)"),
     };
     match &call.filter {
         None => text,

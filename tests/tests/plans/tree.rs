@@ -1,6 +1,7 @@
 //! Queries as trees: what the generator makes, the text is written from and the interpreter reads.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use super::expression::Expr;
 use super::value::Type;
@@ -53,6 +54,18 @@ pub(crate) enum Function {
     Min,
     Max,
     Average,
+    /// `VAR_POP`.
+    Variance,
+    /// This and the next two go by the order of their values.
+    ListAgg,
+    First,
+    Last,
+}
+
+impl Function {
+    /// Those that make an integer of integers.
+    pub(crate) const PLAIN: [Self; 6] =
+        [Self::Rows, Self::Count, Self::CountDistinct, Self::Sum, Self::Min, Self::Max];
 }
 
 #[derive(Debug, Clone)]
@@ -140,6 +153,17 @@ pub(crate) enum Op {
         input: Box<Node>,
         elements: Vec<usize>,
     },
+    Subquery(Subquery),
+    /// `ORDER BY` all columns, `LIMIT` and `OFFSET`.
+    Limit {
+        input: Box<Node>,
+        order_by: Vec<(usize, bool)>,
+        places: Range<usize>,
+    },
+    /// The rows of the input, by way of a state that has them under a number of `RAND()` each.
+    Drawn {
+        input: Box<Node>,
+    },
 }
 
 #[derive(Debug, Clone)]
@@ -176,6 +200,24 @@ pub(crate) struct Semi {
     pub(crate) is_in: bool,
     pub(crate) negated: bool,
     pub(crate) items: Vec<usize>,
+}
+
+/// The columns of the left side, and what a subquery of the right side says to each row.
+#[derive(Debug, Clone)]
+pub(crate) struct Subquery {
+    pub(crate) left: Box<Node>,
+    pub(crate) right: Box<Node>,
+    /// Columns of both sides that its WHERE wants to be equal.
+    pub(crate) correlated: Option<(usize, usize)>,
+    pub(crate) question: Question,
+}
+
+/// Truth values come out as 1, 0 and NULL.
+#[derive(Debug, Clone)]
+pub(crate) enum Question {
+    Exists,
+    In(usize, usize),
+    Scalar(Call),
 }
 
 /// `INTERSECT [ALL]` or `EXCEPT [ALL]`.
@@ -224,16 +266,26 @@ impl Node {
             Op::Select { input, .. }
             | Op::Window { input, .. }
             | Op::Distinct { input, .. }
-            | Op::Unnest { input, .. } => {
+            | Op::Unnest { input, .. }
+            | Op::Limit { input, .. }
+            | Op::Drawn { input } => {
                 vec![input]
             }
             Op::Aggregate(aggregate) => vec![&aggregate.input],
             Op::Join(join) => vec![&join.left, &join.right],
             Op::Semi(semi) => vec![&semi.left, &semi.right],
+            Op::Subquery(subquery) => vec![&subquery.left, &subquery.right],
             Op::Union(left, right) => vec![left, right],
             Op::Set(set) => vec![&set.left, &set.right],
             Op::Over(over) => vec![&over.input],
         }
+    }
+
+    /// Tells whether rows may come out long after the last one has gone in.
+    pub(crate) fn has_times(&self) -> bool {
+        let is_time = |column: &Column| column.role != Role::Plain;
+        let passes_times = !matches!(self.op, Op::Scan(_)) && self.columns.iter().any(is_time);
+        passes_times || self.inputs().into_iter().any(Self::has_times)
     }
 
     /// Returns the place of the first column for which `is` holds.
@@ -286,6 +338,9 @@ pub(crate) fn parts(node: &Node) -> BTreeSet<String> {
         Op::Set(_) => "INTERSECT or EXCEPT".to_owned(),
         Op::Over(_) => "OVER".to_owned(),
         Op::Unnest { .. } => "UNNEST".to_owned(),
+        Op::Subquery(_) => "subquery".to_owned(),
+        Op::Limit { .. } => "LIMIT".to_owned(),
+        Op::Drawn { .. } => "RAND".to_owned(),
     };
     let mut all = node.inputs().into_iter().flat_map(parts).collect::<BTreeSet<_>>();
     if !own.is_empty() {

@@ -28,7 +28,7 @@ impl Type {
     }
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Value {
     Null,
     Int(i64),
@@ -36,6 +36,12 @@ pub(crate) enum Value {
     Text(String),
     Bool(bool),
     Time(i64),
+}
+
+impl PartialEq for Value {
+    fn eq(&self, other: &Self) -> bool {
+        self.order(other).is_eq()
+    }
 }
 
 impl Value {
@@ -64,11 +70,12 @@ impl Value {
         }
     }
 
-    /// Returns a number as a float; zero for what is none.
+    /// Returns a number as a float, with one zero and one NaN; zero for what is none.
     pub(crate) fn number(&self) -> f64 {
         match self {
             Self::Int(number) => *number as f64,
-            Self::Float(number) => *number,
+            Self::Float(number) if number.is_nan() => f64::NAN,
+            Self::Float(number) => *number + 0.0,
             _ => 0.0,
         }
     }
@@ -95,6 +102,7 @@ impl Value {
         match self {
             Self::Null => "null".to_owned(),
             Self::Text(_) | Self::Time(_) => format!("\"{self}\""),
+            Self::Float(number) if number.is_nan() => "\"NaN\"".to_owned(),
             Self::Float(number) => format!("{number:.1}"),
             _ => self.to_string(),
         }
@@ -107,8 +115,8 @@ impl Display for Value {
         match self {
             Self::Null => f.write_str("NULL"),
             Self::Int(number) => write!(f, "{number}"),
-            // Twelve digits are those that rounding does not touch.
-            Self::Float(number) => write!(f, "{number:.12e}"),
+            // Rounding does not touch these digits, and no fraction of small numbers ends just behind them.
+            Self::Float(_) => write!(f, "{:.6}", self.number() + 1.234e-8),
             Self::Text(text) => f.write_str(text),
             Self::Bool(truth) => f.write_str(if *truth { "TRUE" } else { "FALSE" }),
             Self::Time(micros) => {

@@ -9,7 +9,13 @@ use crate::value::Type;
 impl Generator<'_> {
     /// Finds a column on either side that may equal the other.
     pub(super) fn equal_columns(&mut self, left: &Node, right: &Node) -> Option<(usize, usize)> {
-        let of = if self.random.percent(70) { Type::Int } else { Type::Text };
+        let has_floats =
+            [left, right].iter().all(|node| node.find(|it| it.of == Type::Float).is_some());
+        let of = match self.random.below(10) {
+            0..3 if has_floats => Type::Float,
+            0..7 => Type::Int,
+            _ => Type::Text,
+        };
         let mut any = |node: &Node| {
             let fits = |column: &Column| column.role == Role::Plain && column.of == of;
             let all = (0..node.columns.len()).filter(|index| fits(&node.columns[*index]));

@@ -15,20 +15,29 @@ pub(crate) struct Generator<'a> {
     random: &'a mut Random,
     /// Numbers the names.
     named: usize,
+    /// What GROUP BY has beside [`Function::PLAIN`].
+    more_functions: &'static [Function],
 }
 
 /// Makes a query that goes by time.
 pub(crate) fn query(random: &mut Random) -> Node {
-    let mut generator = Generator { random, named: 0 };
+    let mut generator = Generator { random, named: 0, more_functions: &[Function::Average] };
     let root = generator.root();
     finished(root, &mut generator.named)
 }
 
-/// Makes a query of changelogs, joins without a bound, subqueries, set operations, UNNEST, ROLLUP, Top-N, OVER and
-/// sessions.
+/// Makes a query of changelogs, joins without a bound, subqueries, set operations, UNNEST, ROLLUP, Top-N, LIMIT,
+/// RAND, OVER and sessions.
 pub(crate) fn query_of_updates(random: &mut Random) -> Node {
     let depth = 1 + random.below(3);
-    let mut generator = Generator { random, named: 0 };
+    let more_functions = &[
+        Function::Average,
+        Function::Variance,
+        Function::ListAgg,
+        Function::First,
+        Function::Last,
+    ];
+    let mut generator = Generator { random, named: 0, more_functions };
     if generator.random.percent(20) {
         generator.in_order_of_time()
     } else {
@@ -182,6 +191,9 @@ impl Generator<'_> {
         {
             pairs.extend([(start, other_start), (end, other_end)]);
         }
+        if pairs.is_empty() {
+            return left;
+        }
         let columns = pairs.iter().map(|(l, _)| self.renamed(&left.columns[*l]));
         let columns = columns.collect::<Vec<_>>();
         let side = |this: &mut Self, node: Node, indices: Vec<usize>| {
@@ -196,10 +208,7 @@ impl Generator<'_> {
 
     /// Groups without windows.
     fn aggregate(&mut self, input: Node) -> Node {
-        let plain = |index: &usize| {
-            matches!(input.columns[*index].role, Role::Plain | Role::Event)
-                && input.columns[*index].of != Type::Float
-        };
+        let plain = |index: &usize| matches!(input.columns[*index].role, Role::Plain | Role::Event);
         let candidates = (0..input.columns.len()).filter(plain).collect::<Vec<_>>();
         let keys = candidates.into_iter().filter(|_| self.random.percent(25)).collect::<Vec<_>>();
         self.grouped(input, keys)
@@ -207,7 +216,8 @@ impl Generator<'_> {
 
     /// Groups by these columns.
     fn grouped(&mut self, input: Node, keys: Vec<usize>) -> Node {
-        let calls = (0..self.random.between(1, 3)).filter_map(|_| self.call(&input));
+        let functions = [&Function::PLAIN[..], self.more_functions].concat();
+        let calls = (0..self.random.between(1, 3)).filter_map(|_| self.call(&input, &functions));
         let mut calls = calls.collect::<Vec<_>>();
         if calls.is_empty() {
             calls.push(Call { function: Function::Rows, column: 0, filter: None });
@@ -218,7 +228,7 @@ impl Generator<'_> {
         for call in &calls {
             let of = match call.function {
                 Function::Rows | Function::Count | Function::CountDistinct => Type::Int,
-                Function::Average => Type::Float,
+                Function::Average | Function::Variance => Type::Float,
                 _ => input.columns[call.column].of,
             };
             columns.push(self.new_column(of));
@@ -230,24 +240,17 @@ impl Generator<'_> {
         self.node(Op::Aggregate(aggregate), columns)
     }
 
-    fn call(&mut self, input: &Node) -> Option<Call> {
-        const ALL: [Function; 7] = [
-            Function::Rows,
-            Function::Count,
-            Function::CountDistinct,
-            Function::Sum,
-            Function::Min,
-            Function::Max,
-            Function::Average,
-        ];
+    fn call(&mut self, input: &Node, functions: &[Function]) -> Option<Call> {
         let column = self.random.below(input.columns.len());
         let Column { of, role, .. } = input.columns[column];
-        let function = *self.random.pick(&ALL);
+        let function = *self.random.pick(functions);
         let fits = match function {
             Function::Rows => true,
             _ if role != Role::Plain => false,
+            Function::ListAgg => of == Type::Text,
             Function::Sum | Function::Average => matches!(of, Type::Int | Type::Float),
-            Function::Min | Function::Max => of != Type::Bool,
+            Function::Variance => of == Type::Int,
+            Function::Min | Function::Max | Function::First | Function::Last => of != Type::Bool,
             _ => true,
         };
         let filter = self.random.percent(20).then(|| self.condition(&input.columns, 1));

@@ -2,7 +2,9 @@
 
 use super::Generator;
 use crate::expression::Expr;
-use crate::tree::{Bound, Column, Cut, Join, JoinKind, Node, Op, Role, Semi, Window};
+use crate::tree::{
+    Bound, Column, Cut, Join, JoinKind, Node, Op, Over, OverCall, Role, Semi, Window,
+};
 use crate::value::Type;
 
 impl Generator<'_> {
@@ -22,8 +24,12 @@ impl Generator<'_> {
         if depth == 0 {
             return self.cut(window, 1);
         }
-        match self.random.below(12) {
+        match self.random.below(13) {
             0 => self.cut(window, depth),
+            12 => {
+                let rows = self.windowed(window, depth - 1);
+                self.window_top_n(rows)
+            }
             1..5 => {
                 let rows = self.assigned(window, depth);
                 self.window_aggregate(rows)
@@ -88,13 +94,11 @@ impl Generator<'_> {
                 column.role = Role::Plain;
             }
         }
-        let role = [Role::Start(window), Role::End(window), Role::Time(window)];
-        let names = ["window_start", "window_end", "window_time"];
-        columns.extend(names.into_iter().zip(role).map(|(name, role)| Column {
-            name: name.to_owned(),
-            of: Type::Time,
-            role,
-        }));
+        columns.extend(window_columns([
+            Role::Start(window),
+            Role::End(window),
+            Role::Time(window),
+        ]));
         self.node(Op::Window { input: Box::new(input), window, time }, columns)
     }
 
@@ -130,6 +134,26 @@ impl Generator<'_> {
             }
         }
         keys
+    }
+
+    fn window_top_n(&mut self, input: Node) -> Node {
+        let keys = self.window_keys(&input);
+        let first = input.find(|column| column.role == Role::Plain).filter(|_| !keys.is_empty());
+        let Some(first) = first else { return input };
+        let order_by = vec![(first, self.random.percent(50))];
+        let call = self.random.pick(&[OverCall::Rank, OverCall::DenseRank]).clone();
+        let (at_most, columns) = (Some(self.random.between(1, 2)), self.with_number(&input));
+        self.node(Op::Over(Over { input: Box::new(input), keys, order_by, call, at_most }), columns)
+    }
+
+    /// Groups rows whose times change by their windows, of which none is ever over.
+    pub(super) fn windows_of_updates(&mut self) -> Node {
+        let (input, window) = (self.latest_times(), Window { processing: false, ..self.window() });
+        let mut columns = input.columns.clone();
+        columns.extend(window_columns([Role::Plain; 3]));
+        let rows = self.node(Op::Window { input: Box::new(input), window, time: 2 }, columns);
+        let keys = [3, 4].into_iter().chain(self.random.percent(50).then_some(0)).collect();
+        self.grouped(rows, keys)
     }
 
     fn window_aggregate(&mut self, rows: Node) -> Node {
@@ -190,4 +214,9 @@ impl Generator<'_> {
             columns,
         )
     }
+}
+
+fn window_columns(roles: [Role; 3]) -> impl Iterator<Item = Column> {
+    let names = ["window_start", "window_end", "window_time"].into_iter();
+    names.zip(roles).map(|(name, role)| Column { name: name.to_owned(), of: Type::Time, role })
 }

@@ -25,9 +25,8 @@ impl Interpreter<'_> {
             group.keys.resize(keys.len(), Value::Null);
             let results = calls.iter().map(|call| result(call, &group.rows));
             let values = group.keys.iter().cloned().chain(results).collect::<Vec<_>>();
-            if having.as_ref().is_none_or(|having| having.truth(&values) == Some(true)) {
-                out.extend(self.emitted(input, keys, values, &group.rows));
-            }
+            let stays = having.as_ref().is_none_or(|having| having.truth(&values) == Some(true));
+            out.extend(self.emitted(input, keys, values, &group.rows).filter(|_| stays));
         }
         out
     }
@@ -107,11 +106,15 @@ pub(super) fn result(call: &Call, rows: &[Row]) -> Value {
             Value::Int(values.len() as i64)
         }
         _ if values.is_empty() => Value::Null,
-        Function::Min => values[0].clone(),
-        Function::Max => values[values.len() - 1].clone(),
-        Function::Average => {
-            let sum = values.iter().map(Value::number).sum::<f64>();
-            Value::Float(sum / values.len() as f64)
+        Function::Min | Function::First => values[0].clone(),
+        Function::Max | Function::Last => values[values.len() - 1].clone(),
+        Function::Average => Value::Float(mean(&values, |number| number)),
+        Function::Variance => {
+            let average = mean(&values, |number| number);
+            Value::Float(mean(&values, |number| (number - average).powi(2)))
+        }
+        Function::ListAgg => {
+            Value::Text(values.iter().map(Value::to_string).collect::<Vec<_>>().join("/"))
         }
         _ => values.iter().fold(Value::Null, |sum, value| match (sum, value) {
             (Value::Int(sum), Value::Int(value)) => Value::Int(sum + value),
@@ -119,4 +122,8 @@ pub(super) fn result(call: &Call, rows: &[Row]) -> Value {
             (_, first) => first.clone(),
         }),
     }
+}
+
+fn mean(values: &[Value], of: impl Fn(f64) -> f64) -> f64 {
+    values.iter().map(|value| of(value.number())).sum::<f64>() / values.len() as f64
 }

@@ -2,7 +2,7 @@
 
 use super::{Interpreter, Row};
 use crate::expression::{holds, is_in};
-use crate::tree::{Bound, Interval, Join, Node, Semi};
+use crate::tree::{Bound, Interval, Join, Node, Op, Semi};
 use crate::value::Value;
 
 impl Interpreter<'_> {
@@ -45,7 +45,9 @@ impl Interpreter<'_> {
         match &join.bound {
             Bound::Lookup(_) => (left, right),
             Bound::None => (self.settled(&join.left), self.settled(&join.right)),
-            Bound::Window(pairs) => self.in_window(&inputs, left, right, pairs[1]),
+            Bound::Window(pairs) => {
+                self.in_window(&inputs, [left, right], pairs[1], self.is_never_met(join))
+            }
             Bound::Interval(interval) => {
                 let marks = |before| self.marks_of(&inputs, before);
                 let left = self.in_time(left, marks, |row| row.values[interval.left].ms());
@@ -57,9 +59,9 @@ impl Interpreter<'_> {
     fn in_window(
         &self,
         inputs: &[&Node; 2],
-        left: Vec<Row>,
-        right: Vec<Row>,
+        [left, right]: [Vec<Row>; 2],
         ends: (usize, usize),
+        is_never_met: bool,
     ) -> (Vec<Row>, Vec<Row>) {
         let Some((window, ..)) = inputs[0].window() else { return (left, right) };
         let counts = (left.len(), right.len());
@@ -67,7 +69,7 @@ impl Interpreter<'_> {
         let right = self.in_open_windows(right, inputs, window, ends.1);
         // What can have no partner may not be joined at all, and then nothing is late.
         let is_late = counts != (left.len(), right.len());
-        if is_late && inputs.iter().any(|input| self.rows(input).is_empty()) {
+        if is_late && is_never_met {
             self.unclear.set(true);
         }
         (left, right)
@@ -89,10 +91,10 @@ impl Interpreter<'_> {
                 let end = kept.values[if side == 0 { ends.0 } else { ends.1 }].ms();
                 let (window, ..) = join.left.window()?;
                 let (may, must) = self.fired(&inputs, window, end);
-                // What has no partner because of a NULL, or because there are none, need not wait.
+                // What has no partner because of a NULL, or because none has, need not wait.
                 let mut keys = join.on.iter().map(|(l, r)| if side == 0 { *l } else { *r });
                 let is_null = keys.any(|key| kept.values[key].is_null());
-                let alone = !matched && (is_null || self.rows(inputs[1 - side]).is_empty());
+                let alone = !matched && (is_null || self.is_never_met(join));
                 (may || alone).then_some(Row { values, arrival_ms: None, due: must })
             }
             Bound::Interval(interval) => {
@@ -106,6 +108,21 @@ impl Interpreter<'_> {
         }
     }
 
+    /// Tells whether no two rows meet the condition of a join, whatever their keys: the planner may have seen that.
+    fn is_never_met(&self, join: &Join) -> bool {
+        let (left, right) = (self.rows(&join.left), self.rows(&join.right));
+        !left.iter().any(|l| right.iter().any(|r| meets_condition(join, l, r)))
+    }
+
+    /// Tells whether the planner may have made one side of a node of two.
+    pub(super) fn may_lose_a_side(&self, node: &Node) -> bool {
+        match &node.op {
+            Op::Join(join) => self.is_never_met(join),
+            Op::Semi(semi) => self.rows(&semi.right).is_empty(),
+            _ => false,
+        }
+    }
+
     pub(super) fn semi(&self, semi: &Semi) -> Vec<Row> {
         let inputs = [&*semi.left, &*semi.right];
         let items = |l: &Row| semi.items.iter().map(|item| l.values[*item].clone()).collect();
@@ -115,7 +132,8 @@ impl Interpreter<'_> {
             return passed.map(|l| Row { values: items(l), ..*l }).collect();
         };
         let (left, right) = (self.rows(&semi.left), self.rows(&semi.right));
-        let (left, right) = self.in_window(&inputs, left, right, ends);
+        let is_never_met = left.is_empty() || right.is_empty();
+        let (left, right) = self.in_window(&inputs, [left, right], ends, is_never_met);
         let Some((window, ..)) = semi.left.window() else { return Vec::new() };
         let mut out = Vec::new();
         for l in left {
@@ -154,10 +172,12 @@ fn matches(join: &Join, l: &Row, r: &Row) -> bool {
         Bound::Interval(interval) => within(interval, l, r),
         Bound::Lookup(_) | Bound::None => true,
     };
-    bound && join.on.iter().all(same) && {
-        let both = l.values.iter().chain(&r.values).cloned().collect::<Vec<_>>();
-        join.condition.as_ref().is_none_or(|condition| condition.truth(&both) == Some(true))
-    }
+    bound && join.on.iter().all(same) && meets_condition(join, l, r)
+}
+
+fn meets_condition(join: &Join, l: &Row, r: &Row) -> bool {
+    let both = [&l.values[..], &r.values].concat();
+    join.condition.as_ref().is_none_or(|condition| condition.truth(&both) == Some(true))
 }
 
 fn within(interval: &Interval, l: &Row, r: &Row) -> bool {

@@ -10,7 +10,7 @@ mod updated;
 
 use std::cell::Cell;
 
-use super::table::{CHANGELOG, LOOKUP, Table};
+use super::table::{CHANGELOG, LOOKUP, Table, UPSERTS};
 use super::tree::{Bound, Cut, Join, Node, Op, Window};
 use super::value::Value;
 
@@ -52,7 +52,11 @@ impl Interpreter<'_> {
     fn rows(&self, node: &Node) -> Vec<Row> {
         match &node.op {
             Op::Scan(CHANGELOG) => self.standing(),
+            Op::Scan(UPSERTS) => self.last_of_keys(),
             Op::Scan(table) => self.scan(*table),
+            Op::Subquery(subquery) => self.subquery(subquery),
+            Op::Limit { input, order_by, places } => self.limit(input, order_by, places),
+            Op::Drawn { input } => self.rows(input),
             Op::Unnest { input, elements } => self.unnest(input, elements),
             Op::Select { input, items, filter } => {
                 let mut rows = self.rows(input);
@@ -104,7 +108,7 @@ impl Interpreter<'_> {
             return Marks { sure: i64::MAX, possible: i64::MAX };
         }
         match &node.op {
-            Op::Scan(CHANGELOG) => Marks { sure: i64::MIN, possible: i64::MIN },
+            Op::Scan(CHANGELOG | UPSERTS) => Marks { sure: i64::MIN, possible: i64::MIN },
             Op::Scan(table) => {
                 let mark = scan_mark(&self.tables[*table], before_ms);
                 Marks { sure: mark, possible: mark }
@@ -116,8 +120,13 @@ impl Interpreter<'_> {
                 Marks { sure: marks.sure.saturating_sub(4 * reach + 2000), ..marks }
             }
             _ => {
-                let inputs = node.inputs().into_iter().map(|input| self.marks(input, before_ms));
-                inputs.reduce(least).unwrap_or(Marks { sure: i64::MAX, possible: i64::MAX })
+                let inputs = node.inputs();
+                let marks = self.marks_of(&inputs, before_ms);
+                if !self.may_lose_a_side(node) {
+                    return marks;
+                }
+                let possible = inputs.iter().map(|input| self.marks(input, before_ms).possible);
+                Marks { possible: possible.fold(marks.possible, i64::max), ..marks }
             }
         }
     }

@@ -1,11 +1,13 @@
-//! Changelogs, UNNEST, OVER, sessions, INTERSECT and EXCEPT.
+//! Changelogs, UNNEST, subqueries, LIMIT, OVER, sessions, INTERSECT and EXCEPT.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use super::aggregate::result;
 use super::{Interpreter, Row};
-use crate::table::CHANGELOG;
-use crate::tree::{Node, Over, OverCall, Role, Set};
+use crate::expression::is_in;
+use crate::table::{CHANGELOG, UPSERTS};
+use crate::tree::{Node, Over, OverCall, Question, Role, Set, Subquery};
 use crate::value::Value;
 
 impl Interpreter<'_> {
@@ -30,6 +32,58 @@ impl Interpreter<'_> {
         came.into_iter()
             .map(|(_, row)| Row { values: row.to_vec(), arrival_ms: None, due: true })
             .collect()
+    }
+
+    /// Returns the last line of each key of the upserts, unless it is a deletion.
+    pub(super) fn last_of_keys(&self) -> Vec<Row> {
+        let mut rows: Vec<Row> = Vec::new();
+        for (kind, values) in
+            self.tables[UPSERTS].batches.iter().flatten().filter_map(|it| it.split_last())
+        {
+            rows.retain(|row| row.values[0] != values[0]);
+            if *kind != Value::Text("-D".to_owned()) {
+                rows.push(Row { values: values.to_vec(), arrival_ms: None, due: true });
+            }
+        }
+        rows
+    }
+
+    pub(super) fn subquery(&self, subquery: &Subquery) -> Vec<Row> {
+        let Subquery { left, right, correlated, question } = subquery;
+        let (mut rows, all) = (self.settled(left), self.settled(right));
+        for row in &mut rows {
+            let is_meant = |other: &&Row| {
+                correlated
+                    .is_none_or(|(l, r)| is_in(&row.values[l], [&other.values[r]]) == Some(true))
+            };
+            let others = all.iter().filter(is_meant).cloned().collect::<Vec<_>>();
+            let truth = |truth: Option<bool>| truth.map_or(Value::Null, |it| Value::Int(it.into()));
+            let answer = match question {
+                Question::Exists => truth(Some(!others.is_empty())),
+                Question::In(l, r) => {
+                    truth(is_in(&row.values[*l], others.iter().map(|it| &it.values[*r])))
+                }
+                Question::Scalar(call) => {
+                    // A total is waited for until it has seen a row.
+                    let waits = correlated.is_none() && others.is_empty() && !self.ended;
+                    self.unclear.set(self.unclear.get() || waits);
+                    result(call, &others)
+                }
+            };
+            row.values.push(answer);
+        }
+        rows
+    }
+
+    pub(super) fn limit(
+        &self,
+        input: &Node,
+        order_by: &[(usize, bool)],
+        places: &Range<usize>,
+    ) -> Vec<Row> {
+        let mut rows = self.settled(input);
+        rows.sort_by(|a, b| order(order_by, a, b));
+        rows.into_iter().take(places.end).skip(places.start).collect()
     }
 
     pub(super) fn unnest(&self, input: &Node, elements: &[usize]) -> Vec<Row> {
@@ -84,15 +138,23 @@ impl Interpreter<'_> {
         due_ms <= mark
     }
 
+    /// Holds a row back while its window is open, where rows are ranked within windows.
+    fn at_end_of_window(&self, over: &Over, row: Row) -> Option<Row> {
+        let Some((window, _, end)) = over.input.window_among(&over.keys) else { return Some(row) };
+        let (may, due) = self.fired(&[&over.input], window, row.values[end].ms());
+        may.then_some(Row { arrival_ms: None, due, ..row })
+    }
+
     pub(super) fn over(&self, over: &Over) -> Vec<Row> {
         let mut out = Vec::new();
         for mut group in self.groups(&over.input, &over.keys, self.admitted(over)) {
-            group.rows.sort_by(|a, b| order(over, a, b));
+            group.rows.sort_by(|a, b| order(&over.order_by, a, b));
             for (at, row) in group.rows.iter().enumerate() {
                 let value = value_at(over, &group.rows, at);
                 let is_within = |most| matches!(value, Value::Int(number) if number <= most);
                 if over.at_most.is_none_or(is_within) && self.is_emitted(over, &group.rows, at) {
-                    out.push(Row { values: [&row.values[..], &[value]].concat(), ..*row });
+                    let row = Row { values: [&row.values[..], &[value]].concat(), ..*row };
+                    out.extend(self.at_end_of_window(over, row));
                 }
             }
         }
@@ -114,16 +176,16 @@ fn session(over: &Over, gap_ms: i64, sorted: &[Row], at: usize) -> [i64; 2] {
     [ms(first), ms(next - 1) + gap_ms]
 }
 
-fn order(over: &Over, a: &Row, b: &Row) -> Ordering {
-    over.order_by.iter().fold(Ordering::Equal, |before, (column, descending)| {
+fn order(order_by: &[(usize, bool)], a: &Row, b: &Row) -> Ordering {
+    order_by.iter().fold(Ordering::Equal, |before, (column, descending)| {
         let order = a.values[*column].order(&b.values[*column]);
         before.then(if *descending { order.reverse() } else { order })
     })
 }
 
 fn value_at(over: &Over, sorted: &[Row], at: usize) -> Value {
-    let first_peer = sorted.partition_point(|row| order(over, row, &sorted[at]).is_lt());
-    let after_peers = sorted.partition_point(|row| order(over, row, &sorted[at]).is_le());
+    let first_peer = sorted.partition_point(|row| order(&over.order_by, row, &sorted[at]).is_lt());
+    let after_peers = sorted.partition_point(|row| order(&over.order_by, row, &sorted[at]).is_le());
     let before = match &over.call {
         OverCall::Session { gap_ms, is_end } => {
             return Value::Time(session(over, *gap_ms, sorted, at)[usize::from(*is_end)] * 1000);
@@ -131,7 +193,7 @@ fn value_at(over: &Over, sorted: &[Row], at: usize) -> Value {
         OverCall::Number => at,
         OverCall::Rank => first_peer,
         OverCall::DenseRank => {
-            sorted[..first_peer].chunk_by(|a, b| order(over, a, b).is_eq()).count()
+            sorted[..first_peer].chunk_by(|a, b| order(&over.order_by, a, b).is_eq()).count()
         }
         OverCall::Shifted(column, by) => {
             let other = at.checked_add_signed(*by).and_then(|at| sorted.get(at));
