@@ -1,5 +1,7 @@
 //! The columns of a bid.
 
+use std::hint::select_unpredictable;
+
 use arrow::array::ArrayRef;
 
 use super::generator::{
@@ -23,18 +25,26 @@ pub(super) const COLUMNS: &[Column] = &[
 
 fn auction(generator: &Generator, bids: &Selection) -> ArrayRef {
     let draws = generator.draws(Stream::Auction);
-    bids.integers(|event| match draws.at(event) {
-        random if random.is_multiple_of(2) => any_auction(event, random),
-        _ => hot_auction(event),
+    bids.integers(|event| {
+        let random = draws.at(event);
+        select_unpredictable(
+            random.is_multiple_of(2),
+            any_auction(event, random),
+            hot_auction(event),
+        )
     })
 }
 
 fn bidder(generator: &Generator, bids: &Selection) -> ArrayRef {
     let draws = generator.draws(Stream::Bidder);
-    bids.integers(|event| match draws.at(event) {
-        random if random.is_multiple_of(4) => any_person(event, random),
+    bids.integers(|event| {
+        let random = draws.at(event);
         // The id after the hot seller's, so that the two do not collide.
-        _ => hot_person(event, 1),
+        select_unpredictable(
+            random.is_multiple_of(4),
+            any_person(event, random),
+            hot_person(event, 1),
+        )
     })
 }
 
@@ -46,9 +56,13 @@ fn price(generator: &Generator, bids: &Selection) -> ArrayRef {
 /// Returns the index of a bid's channel, which is its url's as well.
 fn channel_index(generator: &Generator) -> impl Fn(u64) -> u64 {
     let (draws, others) = (generator.draws(Stream::Channel), TEXTS.channels.len() - HOT);
-    move |event| match draws.at(event) {
-        random if random.is_multiple_of(2) => HOT + below(random, others),
-        random => below(random, HOT),
+    move |event| {
+        let random = draws.at(event);
+        select_unpredictable(
+            random.is_multiple_of(2),
+            HOT + below(random, others),
+            below(random, HOT),
+        )
     }
 }
 
