@@ -153,7 +153,7 @@ impl<'a> Column<'a> {
 }
 
 impl Values<'_> {
-    fn write(&self, row: usize, text: &mut Vec<u8>) -> Result<(), ArrowError> {
+    fn write(&mut self, row: usize, text: &mut Vec<u8>) -> Result<(), ArrowError> {
         match self {
             Self::Text(texts) => text.extend_from_slice(texts.value(row).as_bytes()),
             Self::Integer(values) => {

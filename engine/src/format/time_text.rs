@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use arrow::error::ArrowError;
-use chrono::{DateTime, Datelike, Timelike};
+use chrono::{DateTime, Datelike, NaiveDateTime, Timelike};
 
 /// Writes a column of timestamps as text and leaves others as they are.
 pub(crate) fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
@@ -30,20 +30,24 @@ pub(super) fn per_second(unit: TimeUnit) -> i64 {
 }
 
 /// Writes the timestamps of a type.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) struct Times {
     unit: TimeUnit,
     per_second: i64,
     zoned: bool,
     /// The least number of digits of a second: 3, 6 or 9.
     digits_min: u32,
+    /// The second that was written last, and its text: rows come in the order of time.
+    second: Option<i64>,
+    second_text: Vec<u8>,
 }
 
 impl Times {
     /// Makes a writer of times with milliseconds, and with more digits only where they say
     /// something; those with a time zone end in `Z`.
     pub(crate) fn new(unit: TimeUnit, zoned: bool) -> Self {
-        Self { unit, per_second: per_second(unit), zoned, digits_min: 3 }
+        let (second, second_text) = Default::default();
+        Self { unit, per_second: per_second(unit), zoned, digits_min: 3, second, second_text }
     }
 
     /// Writes at least so many digits of a second: 3, 6 or 9.
@@ -53,7 +57,7 @@ impl Times {
 
     /// Calls `visit` with the text of each row of a column of the type.
     pub(crate) fn each_text(
-        self,
+        mut self,
         column: &ArrayRef,
         mut visit: impl FnMut(Option<&str>),
     ) -> Result<(), ArrowError> {
@@ -72,15 +76,20 @@ impl Times {
     }
 
     /// Appends the time that is `number` units after 1970.
-    pub(crate) fn write(self, number: i64, text: &mut Vec<u8>) -> Result<(), ArrowError> {
-        let seconds = number.div_euclid(self.per_second);
+    pub(crate) fn write(&mut self, number: i64, text: &mut Vec<u8>) -> Result<(), ArrowError> {
+        let second = number.div_euclid(self.per_second);
+        if self.second != Some(second) {
+            let time = DateTime::from_timestamp(second, 0).ok_or_else(|| {
+                let unit = self.unit;
+                ArrowError::ComputeError(format!("timestamp {number} ({unit:?}) is out of range"))
+            })?;
+            self.second = Some(second);
+            self.second_text.clear();
+            write_second(time.naive_utc(), &mut self.second_text);
+        }
+        text.extend_from_slice(&self.second_text);
         let nanos = number.rem_euclid(self.per_second) * (1_000_000_000 / self.per_second);
-        write_time(seconds, nanos as u32, self.digits_min, text).ok_or_else(|| {
-            ArrowError::ComputeError(format!(
-                "timestamp {number} ({:?}) is out of range",
-                self.unit
-            ))
-        })?;
+        write_fraction(nanos as u32, self.digits_min, text);
         if self.zoned {
             text.push(b'Z');
         }
@@ -88,8 +97,7 @@ impl Times {
     }
 }
 
-fn write_time(seconds: i64, nanos: u32, digits_min: u32, text: &mut Vec<u8>) -> Option<()> {
-    let time = DateTime::from_timestamp(seconds, nanos)?;
+fn write_second(time: NaiveDateTime, text: &mut Vec<u8>) {
     match u32::try_from(time.year()) {
         Ok(year) if year <= 9999 => write_digits(year, 4, text),
         _ => text.extend_from_slice(time.year().to_string().as_bytes()),
@@ -105,6 +113,9 @@ fn write_time(seconds: i64, nanos: u32, digits_min: u32, text: &mut Vec<u8>) -> 
         text.push(separator);
         write_digits(number, 2, text);
     }
+}
+
+fn write_fraction(nanos: u32, digits_min: u32, text: &mut Vec<u8>) {
     text.push(b'.');
     match nanos {
         _ if nanos.is_multiple_of(1_000_000) && digits_min <= 3 => {
@@ -115,7 +126,6 @@ fn write_time(seconds: i64, nanos: u32, digits_min: u32, text: &mut Vec<u8>) -> 
         }
         _ => write_digits(nanos, 9, text),
     }
-    Some(())
 }
 
 fn write_digits(number: u32, digits: u32, text: &mut Vec<u8>) {

@@ -74,19 +74,21 @@ fn format_moments<P: Pattern>(
         let pattern = compiled(pattern)?;
         let resolution = pattern.resolution_micros();
         // Rows come in the order of time: most have the text of the row before.
-        let mut last = None;
-        for row in 0..rows {
+        let mut row = 0;
+        while row < rows {
             let Some(micros) = moment(row) else {
                 out.append_null();
+                row += 1;
                 continue;
             };
-            let span = micros.div_euclid(resolution);
-            if last != Some(span) {
-                text.clear();
-                pattern.format(micros, &mut text);
-                last = Some(span);
-            }
-            out.append_value(&text);
+            let past = micros.rem_euclid(resolution);
+            let span = micros.saturating_sub(past)..micros.saturating_add(resolution - past);
+            let is_alike = |row: &usize| moment(*row).is_some_and(|other| span.contains(&other));
+            let alike = 1 + (row + 1..rows).take_while(is_alike).count();
+            text.clear();
+            pattern.format(micros, &mut text);
+            out.try_append_value_n(&text, alike)?;
+            row += alike;
         }
         return Ok(Arc::new(out.finish()));
     }
