@@ -7,6 +7,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use super::{Disk, DiskFile, Space};
 
+/// The kernel caches a write in pages as large as it is. A virtual machine gives its large free pages back to its host,
+/// and takes ten times as long to get one again as to fill it.
+const WRITE_BYTES_MAX: usize = 64 << 10;
+
 /// The operating system's files, until it is [closed](Self::close). Clones are closed together.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct RealDisk {
@@ -85,7 +89,7 @@ impl Disk for RealDisk {
 
 impl Write for RealFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.disk.change(|| self.file.write(bytes))
+        self.disk.change(|| self.file.write(&bytes[..bytes.len().min(WRITE_BYTES_MAX)]))
     }
 
     fn flush(&mut self) -> io::Result<()> {
