@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray, Int8Array, Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int8Array, RecordBatch};
 use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 
 use super::aggregate::{Aggregate, Arguments, conform};
 use super::group_changes::{Changes, EmittedResults};
-use super::group_columns::{Column, Members, column, integers, update_filtered};
+use super::group_columns::{Column, Members, column, integers, pick, update_filtered};
 use super::group_status::Groups;
 use super::partial_groups::part;
 use super::{Operator, OperatorContext, Output};
@@ -271,9 +271,9 @@ impl GroupAggregate {
     }
 
     fn write_groups(&mut self, ids: &[u32], writer: &mut StateWriter) -> Result<()> {
-        let rows: Int64Array = ids.iter().map(|id| Some(self.groups.rows[*id as usize])).collect();
-        let emitted: BooleanArray =
-            ids.iter().map(|id| Some(self.groups.emitted[*id as usize])).collect();
+        let rows = pick(&self.groups.rows, ids);
+        let emitted = ids.iter().map(|id| self.groups.emitted[*id as usize]);
+        let emitted = BooleanArray::from(emitted.collect::<Vec<_>>());
         let mut columns: Vec<ArrayRef> = vec![Arc::new(rows), Arc::new(emitted)];
         columns.extend(self.table.keys(ids)?);
         for column in &mut self.columns {

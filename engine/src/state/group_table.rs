@@ -138,7 +138,9 @@ impl GroupTable {
     pub(crate) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
         let Some(converter) = &self.converter else { return Ok(Vec::new()) };
         let parser = converter.parser();
-        let rows = ids.iter().map(|id| parser.parse(self.texts.get(self.places[*id as usize])));
+        // In a loop of their own, many misses of the cache are waited for at once.
+        let places: Vec<Place> = ids.iter().map(|id| self.places[*id as usize]).collect();
+        let rows = places.into_iter().map(|place| parser.parse(self.texts.get(place)));
         converter
             .convert_rows(rows)
             .map_err(|error| Error::compute("decode the keys of groups", error))
@@ -155,9 +157,10 @@ impl GroupTable {
     }
 
     /// Tells whether an id is in use.
+    #[inline]
     pub(crate) fn is_live(&self, id: u32) -> bool {
         // Ids that are free have no bytes, as hardly any key does.
-        !self.has_keys()
+        self.free.is_empty()
             || self.places[id as usize].length() > 0
             || self.ids.find(self.hash(id), |other| *other == id).is_some()
     }

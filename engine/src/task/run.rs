@@ -345,7 +345,10 @@ impl Running {
         self.last_epoch = epoch;
         self.dirty_since = None;
         self.step(Step::Flush, now).await?;
+        let flushed = self.clock.instant();
         let mut snapshot = self.snapshot(epoch)?;
+        let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
+        tracing::debug!(epoch = epoch.0, elapsed_ms, "state handed over");
         if let Inlet::Gate(gate) = &self.inlet {
             snapshot.alignment = gate.alignment();
         }

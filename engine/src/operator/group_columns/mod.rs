@@ -226,7 +226,7 @@ fn each_row(
 }
 
 /// Picks entries of a column of counts.
-fn pick(counts: &Pages<i64>, ids: &[u32]) -> Int64Array {
+pub(super) fn pick(counts: &Pages<i64>, ids: &[u32]) -> Int64Array {
     ids.iter().map(|id| counts[*id as usize]).collect::<Vec<_>>().into()
 }
 

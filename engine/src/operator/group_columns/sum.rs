@@ -7,6 +7,7 @@ use arrow::array::{
     Array, ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, AsArray, Decimal128Array, Float64Array,
     PrimitiveArray,
 };
+use arrow::buffer::NullBuffer;
 use arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DataType, Decimal128Type, Decimal256Type, DecimalType, Float64Type,
     Int64Type, UInt64Type,
@@ -119,11 +120,8 @@ impl<T, W: ArrowPrimitiveType> Sum<T, W> {
     }
 
     fn sums(&self, ids: &[u32]) -> PrimitiveArray<W> {
-        let sums = ids.iter().map(|id| {
-            let id = *id as usize;
-            (self.counts[id] > 0).then_some(self.sums[id])
-        });
-        sums.collect::<PrimitiveArray<W>>().with_data_type(self.kind.clone())
+        let sums = PrimitiveArray::from_iter_values(ids.iter().map(|id| self.sums[*id as usize]));
+        sums.with_data_type(self.kind.clone())
     }
 }
 
@@ -151,8 +149,10 @@ where
     }
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
-        let counts: Vec<i64> = ids.iter().map(|id| self.counts[*id as usize]).collect();
-        (self.finish)(self.sums(ids), &counts)
+        let (counts, (kind, sums, _)) = (pick(&self.counts, ids), self.sums(ids).into_parts());
+        let filled: NullBuffer = counts.values().iter().map(|count| *count > 0).collect();
+        let nulls = (filled.null_count() > 0).then_some(filled);
+        (self.finish)(PrimitiveArray::new(sums, nulls).with_data_type(kind), counts.values())
     }
 
     fn is_zero(&self, id: u32) -> bool {
@@ -171,10 +171,7 @@ where
     }
 
     fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
-        let sums =
-            PrimitiveArray::<W>::from_iter_values(ids.iter().map(|id| self.sums[*id as usize]));
-        let sums = sums.with_data_type(self.kind.clone());
-        Ok(vec![Arc::new(sums), Arc::new(pick(&self.counts, ids))])
+        Ok(vec![Arc::new(self.sums(ids)), Arc::new(pick(&self.counts, ids))])
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {

@@ -92,8 +92,19 @@ fn order(table: &StateTable) -> Result<Option<Vec<u32>>> {
     if groups.is_sorted() {
         return Ok(None);
     }
-    let mut order: Vec<u32> = (0..groups.len() as u32).collect();
-    order.sort_by_key(|row| groups[*row as usize]);
+    // A counting sort.
+    let mut places = vec![0; groups.iter().max().map_or(0, |last| usize::from(*last) + 1)];
+    groups.iter().for_each(|group| places[usize::from(*group)] += 1);
+    let mut next = 0;
+    for place in &mut places {
+        next += std::mem::replace(place, next);
+    }
+    let mut order = vec![0; groups.len()];
+    for (row, group) in (0..).zip(groups) {
+        let place = &mut places[usize::from(*group)];
+        order[*place] = row;
+        *place += 1;
+    }
     Ok(Some(order))
 }
 
