@@ -1,5 +1,6 @@
 //! Subqueries become joins where they are selected, aggregated or filtered by. Others are moved there.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -11,7 +12,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, ident, lit,
 };
 
-use super::draws;
+use super::{draws, paired};
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
@@ -38,6 +39,9 @@ pub(super) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
                 Arc::new(LogicalPlan::Join(join)),
             )?;
             Ok(Transformed::yes(with_columns(LogicalPlan::Filter(filter))?.data))
+        }
+        LogicalPlan::Join(ref join) if let Some(paired) = paired::of_join(join)? => {
+            Ok(Transformed::yes(paired))
         }
         plan => with_columns(plan),
     }
@@ -95,20 +99,27 @@ fn select(value: &mut Expr, inputs: &mut [LogicalPlan]) -> Result<bool> {
     Ok(true)
 }
 
-/// Returns the columns of a value, with those by which it is correlated if it is a subquery.
-fn columns_of(value: &Expr) -> Vec<Column> {
-    let outer = match value {
-        Expr::Exists(Exists { subquery, .. })
-        | Expr::InSubquery(InSubquery { subquery, .. })
-        | Expr::SetComparison(SetComparison { subquery, .. })
-        | Expr::ScalarSubquery(subquery) => subquery.outer_ref_columns.as_slice(),
-        _ => &[],
-    };
-    let outer = outer.iter().filter_map(|it| match it {
-        Expr::OuterReferenceColumn(_, column) => Some(column),
-        _ => None,
+/// Returns the columns of a value, each once, with those by which its subqueries are correlated.
+pub(super) fn columns_of(value: &Expr) -> Vec<Column> {
+    let mut columns = BTreeSet::new();
+    // The visitor does not fail.
+    let _ = value.apply(|part| {
+        match part {
+            Expr::Column(column) => _ = columns.insert(column),
+            Expr::Exists(Exists { subquery, .. })
+            | Expr::InSubquery(InSubquery { subquery, .. })
+            | Expr::SetComparison(SetComparison { subquery, .. })
+            | Expr::ScalarSubquery(subquery) => {
+                columns.extend(subquery.outer_ref_columns.iter().filter_map(|it| match it {
+                    Expr::OuterReferenceColumn(_, column) => Some(column),
+                    _ => None,
+                }));
+            }
+            _ => {}
+        }
+        Ok(TreeNodeRecursion::Continue)
     });
-    outer.chain(value.column_refs()).cloned().collect()
+    columns.into_iter().cloned().collect()
 }
 
 /// Tells whether rows are sorted by chance alone: they might else be left without a column.

@@ -21,6 +21,7 @@ mod lateral;
 mod lists;
 mod literals;
 mod maps;
+mod paired;
 mod repeated;
 mod rows;
 mod scalar_subquery;

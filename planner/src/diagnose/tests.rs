@@ -163,7 +163,7 @@ fn columns_and_positions_have_a_place() {
 #[test]
 fn what_is_not_supported_is_named_in_sqls_words() {
     insta::assert_snapshot!(all(&[
-        "SELECT l.id FROM l LEFT JOIN r ON l.k = r.k OR EXISTS (SELECT 1 FROM p WHERE p.id = l.id + r.id)",
+        "SELECT l.id FROM l LEFT JOIN r ON RANDOM() < 0.5 OR EXISTS (SELECT 1 FROM p WHERE p.id = l.id + r.id)",
         "SELECT id, u FROM p LEFT JOIN UNNEST(a) AS t(u) ON u > 1",
         "SELECT id, u FROM p, LATERAL (SELECT a AS u)",
         "SELECT ar[2].p FROM l",
@@ -287,7 +287,7 @@ const REFUSED: &[&str] = &[
     "SELECT id FROM p UNION ALL SELECT ts FROM p",
     "SELECT id FROM p WHERE id > (SELECT id, v FROM p)",
     "SELECT id FROM p WHERE ts IN (SELECT id FROM p)",
-    "SELECT 1 FROM p LEFT JOIN p AS s ON 1 = (SELECT max(q.v) FROM p AS q WHERE q.id = p.id + s.id)",
+    "SELECT 1 FROM p LEFT JOIN p AS s ON RANDOM() < (SELECT max(q.v) FROM p AS q WHERE q.id = p.id + s.id)",
     "SELECT max(id) FROM p GROUP BY (SELECT max(q.v) FROM p AS q WHERE q.id = p.id)",
     "SELECT (SELECT q.v FROM p AS q WHERE q.id = p.id) FROM p",
     "SELECT *, * FROM p",
