@@ -65,6 +65,11 @@ pub enum ColumnKind {
     Computed(Opaque<Expr>),
 }
 
+/// Tells whether these are the options of a table of upserts.
+pub(crate) fn has_upserts(options: &BTreeMap<String, String>) -> bool {
+    options.get(CHANGELOG_MODE).is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
+}
+
 /// Makes a column that the lines of a changelog have beside the row.
 fn undeclared(name: &str, data_type: DataType) -> Column {
     Column {
@@ -134,7 +139,7 @@ impl TableDefinition {
 
     /// Tells whether it is a changelog whose lines replace those of their key.
     pub(crate) fn has_upserts(&self) -> bool {
-        self.options.get(CHANGELOG_MODE).is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
+        has_upserts(&self.options)
     }
 
     /// Returns the table with options of a hint over its own.

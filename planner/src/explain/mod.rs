@@ -12,9 +12,13 @@ use rainstorm_engine::graph::{
 use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
+use crate::catalog::{CatalogTable, has_upserts};
 use crate::coerce::as_written;
 use crate::stream::{Derived, OutputWatermark, State};
 use crate::visit::Rewrite;
+
+/// What only sources and sinks have: in between, every change has its before.
+const UPSERTS: &str = "upserts";
 
 /// Writes a logical plan as DataFusion does, but with SQL's names of types and plain literals.
 pub(crate) fn plan_text(plan: &LogicalPlan) -> String {
@@ -50,6 +54,11 @@ fn properties_text(node: &Derived<'_>) -> String {
     let names = |columns: &[usize]| list(columns.iter().map(|at| schema.field(*at).name().clone()));
     let known = &node.properties;
     let mut parts = Vec::from_iter(normalizes(node.plan).then(|| "ChangelogNormalize".to_owned()));
+    if let LogicalPlan::TableScan(scan) = node.plan
+        && CatalogTable::definition_of(&scan.source).is_some_and(|table| table.has_upserts())
+    {
+        parts.push(UPSERTS.to_owned());
+    }
     if known.changes == ChangelogMode::Retract {
         parts.push(match known.upsert_keys.first() {
             None => "updating".to_owned(),
@@ -137,14 +146,15 @@ fn stage_lines(stage: &Stage) -> Vec<String> {
     }
     lines.extend(stage.chain.iter().map(operator_text));
     if let Some(sink) = &stage.sink {
-        let target = match &sink.target {
-            SinkTarget::Client => "the client".to_owned(),
-            SinkTarget::Connector { connector, overwrite, .. } => {
+        let changes = mode_text(sink.changelog);
+        lines.push(match &sink.target {
+            SinkTarget::Client => format!("Sink: the client; {changes}"),
+            SinkTarget::Connector { connector, overwrite, options, .. } => {
                 let how = if *overwrite { ", overwriting" } else { "" };
-                format!("{} ({connector}{how})", sink.table)
+                let changes = if has_upserts(options) { UPSERTS } else { changes };
+                format!("Sink: {} ({connector}{how}); {changes}", sink.table)
             }
-        };
-        lines.push(format!("Sink: {target}; {}", mode_text(sink.changelog)));
+        });
     }
     lines
 }

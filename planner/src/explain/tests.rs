@@ -547,5 +547,7 @@ fn what_is_done_to_changelogs_has_the_names_that_flink_gives_it() {
         for name in ["ChangelogNormalize", "UpsertMaterialize"] {
             assert_eq!(text.matches(name).count(), 1, "{text}");
         }
+        assert_eq!(text.contains("-- upserts"), mode == "upsert", "{text}");
+        assert!(text.contains("Sink: b (filesystem); upserts"), "{text}");
     }
 }
