@@ -161,10 +161,11 @@ async fn start(
         .with_round_robin_repartition(!in_order);
     // Whether a CASE may be null is found out twice, and not with the same care.
     config.options_mut().execution.skip_physical_aggregate_schema_check = true;
-    // It finds columns by their names, which both sides of a join may have. What can be moved towards the
-    // tables has been while the query was planned.
+    // Pushdowns find columns by their names, which both sides of a join may have; what can be moved towards the
+    // tables has been while the query was planned. Statistics take a constant NULL for one distinct value.
     let is_right = |rule: &PhysicalRule| {
-        !rule.name().starts_with("FilterPushdown") && rule.name() != "ProjectionPushdown"
+        !rule.name().starts_with("FilterPushdown")
+            && !["ProjectionPushdown", "aggregate_statistics"].contains(&rule.name())
     };
     let rules = PhysicalOptimizer::new().rules.into_iter().filter(is_right).collect();
     let state = SessionStateBuilder::new_with_default_features()
