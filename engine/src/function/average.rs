@@ -48,6 +48,10 @@ impl AggregateUDFImpl for Average {
         })
     }
 
+    fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        super::sliding::accumulator(self.name(), &args).map_or_else(|| self.accumulator(args), Ok)
+    }
+
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
         avg_udaf().state_fields(args)
     }

@@ -21,11 +21,13 @@ use super::nested::rebuilt;
 
 /// The name of the function.
 pub const EQUAL_FLOATS: &str = "equal_floats";
+/// The one that leaves zeros as they are, for comparisons and what returns one of its arguments. A NaN that is computed
+/// has the sign bit, by which it would be below all numbers.
+pub const EQUAL_NANS: &str = "equal_nans";
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Arc::new(ScalarUDF::from(EqualFloats {
-        signature: Signature::any(1, Volatility::Immutable),
-    }))]
+    let function = |name| EqualFloats { name, signature: Signature::any(1, Volatility::Immutable) };
+    [EQUAL_FLOATS, EQUAL_NANS].map(|name| Arc::new(ScalarUDF::from(function(name)))).into()
 }
 
 /// Tells whether values of a type are floating point numbers, or hold some.
@@ -40,12 +42,13 @@ pub fn holds_floats(data_type: &DataType) -> bool {
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct EqualFloats {
+    name: &'static str,
     signature: Signature,
 }
 
 impl ScalarUDFImpl for EqualFloats {
     fn name(&self) -> &'static str {
-        EQUAL_FLOATS
+        self.name
     }
 
     fn signature(&self) -> &Signature {
@@ -54,35 +57,37 @@ impl ScalarUDFImpl for EqualFloats {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         let [data_type] = types else {
-            return internal_err!("{EQUAL_FLOATS} takes one argument");
+            return internal_err!("{} takes one argument", self.name);
         };
         Ok(data_type.clone())
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
         let [of] = args.arg_fields else {
-            return internal_err!("{EQUAL_FLOATS} takes one argument");
+            return internal_err!("{} takes one argument", self.name);
         };
-        Ok(Arc::new(Field::new(EQUAL_FLOATS, of.data_type().clone(), of.is_nullable())))
+        Ok(Arc::new(Field::new(self.name, of.data_type().clone(), of.is_nullable())))
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let array = args.args[0].to_array(args.number_rows)?;
-        let simple = |array: &ArrayRef, _: &DataType| Ok(equal_floats(array));
+        // The sum of -0.0 and 0.0 is 0.0, and adding -0.0 changes nothing.
+        let zero = if self.name == EQUAL_FLOATS { 0.0 } else { -0.0 };
+        let simple = |array: &ArrayRef, _: &DataType| Ok(equal_floats(array, zero));
         Ok(ColumnarValue::Array(rebuilt(&array, array.data_type(), &simple)?))
     }
 }
 
-fn equal_floats(array: &ArrayRef) -> ArrayRef {
-    // The sum of -0.0 and 0.0 is 0.0.
+fn equal_floats(array: &ArrayRef, zero: f32) -> ArrayRef {
     match array.data_type() {
         DataType::Float32 => {
-            let equal = |number: f32| if number.is_nan() { f32::NAN } else { number + 0.0 };
+            let equal = |number: f32| if number.is_nan() { f32::NAN } else { number + zero };
             let numbers: Float32Array = array.as_primitive::<Float32Type>().unary(equal);
             Arc::new(numbers)
         }
         DataType::Float64 => {
-            let equal = |number: f64| if number.is_nan() { f64::NAN } else { number + 0.0 };
+            let equal =
+                |number: f64| if number.is_nan() { f64::NAN } else { number + f64::from(zero) };
             let numbers: Float64Array = array.as_primitive::<Float64Type>().unary(equal);
             Arc::new(numbers)
         }

@@ -24,6 +24,7 @@ mod lately;
 mod like;
 mod moment;
 mod nested;
+mod of_floats;
 mod ordinality;
 mod percentile;
 mod regexp;
@@ -32,6 +33,7 @@ mod rounding;
 mod rows;
 mod scalar;
 mod session;
+mod sliding;
 mod sql_typed;
 mod square_root;
 mod sum;
@@ -56,7 +58,7 @@ pub(crate) use clock::at;
 pub use clock::is_current_time;
 pub(crate) use coarser::to_coarser;
 pub use coarser::{TO_COARSER, gets_coarser};
-pub use floats::{EQUAL_FLOATS, holds_floats};
+pub use floats::{EQUAL_FLOATS, EQUAL_NANS, holds_floats};
 pub use interval::{
     INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, interval_length,
     intervals_in_days,
@@ -77,7 +79,7 @@ pub use volatile::{call_number, called_again, function_of_call, is_drawn, number
 /// Returns the aggregate functions that stand in for DataFusion's.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    [sum::functions(), average::functions()].concat()
+    [sum::functions(), average::functions(), of_floats::functions()].concat()
 }
 
 /// Returns the functions that are added to DataFusion's.

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlan, Operator, when,
 };
 use rainstorm_engine::function::{
-    Arithmetic, CHECKED_CHAIN, LINK, Registry, chain_operators, operators_of_chain,
+    Arithmetic, CHECKED_CHAIN, EQUAL_NANS, LINK, Registry, chain_operators, operators_of_chain,
 };
 
 use super::chains::as_trees;
@@ -52,6 +52,9 @@ pub(crate) fn as_written(plan: LogicalPlan) -> Result<LogicalPlan> {
         expr.rewrite_up(|expr| {
             let Expr::ScalarFunction(call) = &expr else { return Ok(Transformed::no(expr)) };
             Ok(match (Arithmetic::of(call.func.name()), operators_of(call)) {
+                _ if call.func.name() == EQUAL_NANS => {
+                    Transformed::yes(call.args.first().cloned().unwrap_or_default())
+                }
                 (Some(Arithmetic::Negate), _) => {
                     let operand = call.args.first().cloned().unwrap_or_default();
                     Transformed::yes(Expr::Negative(Box::new(operand)))

@@ -80,6 +80,7 @@ const TOTAL: &[&str] = &[
     "date_trunc",
     "ends_with",
     "equal_floats",
+    "equal_nans",
     "exp",
     "get_field",
     "greatest",

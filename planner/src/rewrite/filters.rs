@@ -3,6 +3,8 @@
 //! The rule takes a condition below an aggregation if all its columns are keys, and into one side of a join
 //! if all are of that side, which also holds of one without columns. But an aggregation without keys has a
 //! row where it is given none, and a random number is drawn for each group and each pair of rows.
+//!
+//! It is also shown conditions in a form that it does not get wrong: constants last, and no filter right above another.
 
 use std::sync::Arc;
 

@@ -14,6 +14,7 @@ use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conju
 use super::options::Options;
 use crate::connector::TableOptions;
 use crate::format::{Condition, Format};
+use crate::function::EQUAL_NANS;
 use crate::{Error, Result};
 
 /// What a condition consists of, beside columns and constants.
@@ -53,6 +54,7 @@ fn is_comparison(expr: &Expr, schema: &Schema) -> bool {
             COMPARISONS.contains(op) && is_one(left) && is_one(right)
         }
         Expr::Not(inner) | Expr::IsNull(inner) | Expr::IsNotNull(inner) => is_one(inner),
+        Expr::ScalarFunction(call) if call.name() == EQUAL_NANS => call.args.iter().all(is_one),
         Expr::Between(between) => {
             is_one(&between.expr) && is_one(&between.low) && is_one(&between.high)
         }

@@ -157,7 +157,8 @@ impl AggregateUDFImpl for Sum {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.single(&args).map_or_else(|| sum_udaf().create_sliding_accumulator(args), Ok)
+        let own = self.single(&args).or_else(|| super::sliding::accumulator("sum", &args));
+        own.map_or_else(|| sum_udaf().create_sliding_accumulator(args), Ok)
     }
 
     fn reverse_expr(&self) -> ReversedUDAF {

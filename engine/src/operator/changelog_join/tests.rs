@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use arrow::array::{Int8Array, RecordBatch, UInt32Array};
+use arrow::array::{Int8Array, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use datafusion::common::JoinType;
 use proptest::prelude::*;

@@ -16,6 +16,9 @@ use super::{Alike, Equality, alike, call};
 use crate::error::{fail, unsupported};
 use crate::stream::unaliased;
 
+/// Aggregates that sort their first argument.
+const SORTING: [&str; 2] = ["median", "percentile_cont"];
+
 /// What became of a call.
 #[derive(Clone, Copy, PartialEq)]
 enum Call {
@@ -145,10 +148,16 @@ impl Equality {
         schema: &DFSchema,
     ) -> Result<Call> {
         let picks = matches!(function, "min" | "max");
-        if !picks && !distinct && function != "approx_distinct" {
-            return Ok(Call::Same);
-        }
         let mut kind = Call::Same;
+        if (picks || SORTING.contains(&function))
+            && let Some(value) = args.first_mut()
+            && self.as_picked(value, schema)?
+        {
+            kind = Call::Changed;
+        }
+        if !picks && !distinct && function != "approx_distinct" {
+            return Ok(kind);
+        }
         for arg in args {
             if !picks {
                 if let Some(function) = self.grouping(arg, schema)? {

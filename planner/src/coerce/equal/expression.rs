@@ -7,10 +7,12 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlanBuilder, Subquery, when};
+use datafusion::logical_expr::{
+    BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlanBuilder, Operator, Subquery, when,
+};
 use rainstorm_engine::function::interval_length;
 
-use super::{Equality, call, is_interval, is_of, refuse_holding};
+use super::{Alike, Equality, alike, call, is_interval, is_of, refuse_holding};
 use crate::coerce::compared::compared;
 
 /// Functions that compare the elements of arrays.
@@ -62,6 +64,12 @@ impl Equality {
                 let changed = self.against_query(&mut test.expr, &mut test.subquery, schema)?;
                 Ok(Transformed::new_transformed(Expr::SetComparison(test), changed))
             }
+            // It becomes the key of a join, which it does below an aggregation only as it is.
+            Expr::BinaryExpr(BinaryExpr { ref left, op: Operator::Eq, .. })
+                if expr.contains_outer() && alike(left, schema)? == Some(Alike::Floats) =>
+            {
+                Ok(Transformed::no(expr))
+            }
             mut expr => {
                 let by_operator = matches!(expr, Expr::BinaryExpr(_) | Expr::Between(_));
                 let changed = self.compare(compared(&mut expr), by_operator, schema)?;
@@ -112,9 +120,10 @@ impl Equality {
         subquery: &mut Subquery,
         schema: &DFSchema,
     ) -> Result<bool> {
-        if !self.as_operand(expr, schema)? {
+        if alike(expr, schema)?.is_none() {
             return Ok(false);
         }
+        self.as_operand(expr, schema)?;
         let inner = Arc::clone(&subquery.subquery);
         let columns = inner.schema().columns().into_iter().map(|column| {
             let name = column.name.clone();
@@ -145,9 +154,10 @@ impl Equality {
         if !has_intervals {
             // Of numbers that are equal GREATEST and LEAST may take either.
             let compares = name == "nullif" || !is_choice;
+            let make_same = if compares { Self::as_compared } else { Self::as_picked };
             let mut changed = false;
-            for argument in function.args.iter_mut().filter(|_| compares) {
-                changed |= self.as_compared(argument, schema)?;
+            for argument in &mut function.args {
+                changed |= make_same(self, argument, schema)?;
             }
             let call = Expr::ScalarFunction(function);
             return Ok(Transformed::new_transformed(call, changed));

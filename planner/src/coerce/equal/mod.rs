@@ -25,8 +25,8 @@ use datafusion::logical_expr::{
     Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr,
 };
 use rainstorm_engine::function::{
-    EQUAL_FLOATS, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, Registry,
-    holds_floats,
+    EQUAL_FLOATS, EQUAL_NANS, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY,
+    Registry, holds_floats,
 };
 use sqlparser::tokenizer::Span;
 
@@ -40,6 +40,7 @@ pub(super) struct Equality {
     of_key: Arc<ScalarUDF>,
     in_days: Arc<ScalarUDF>,
     floats: Arc<ScalarUDF>,
+    nans: Arc<ScalarUDF>,
 }
 
 /// Values that may be equal and not the same.
@@ -63,6 +64,7 @@ impl Equality {
             of_key: functions.udf(INTERVAL_OF_KEY)?,
             in_days: functions.udf(INTERVAL_IN_DAYS)?,
             floats: functions.udf(EQUAL_FLOATS)?,
+            nans: functions.udf(EQUAL_NANS)?,
         })
     }
 
@@ -102,10 +104,24 @@ impl Equality {
         Ok(self.make_same(key, alike(key, schema)?))
     }
 
-    /// Does the same to one side of a comparison, which takes care of floats that stand alone.
+    /// Does the same to one side of a comparison, which takes care of zeros that stand alone.
     fn as_operand(&self, key: &mut Expr, schema: &DFSchema) -> Result<bool> {
-        let alike = alike(key, schema)?.filter(|alike| *alike != Alike::Floats);
-        Ok(self.make_same(key, alike))
+        match alike(key, schema)? {
+            Some(Alike::Floats) => self.as_picked(key, schema),
+            alike => Ok(self.make_same(key, alike)),
+        }
+    }
+
+    /// Makes all NaN one among values that go by their size.
+    fn as_picked(&self, value: &mut Expr, schema: &DFSchema) -> Result<bool> {
+        let origin = if let Expr::Cast(cast) = &*value { &*cast.expr } else { &*value };
+        let is_exact = origin.get_type(schema).is_ok_and(|of| of.is_integer() || of.is_decimal());
+        let changes = matches!(alike(value, schema)?, Some(Alike::Floats | Alike::NestedFloats))
+            && !(is_exact || value.as_literal().is_some() || is_call(value, &self.nans));
+        if changes {
+            *value = call(&self.nans, std::mem::take(value));
+        }
+        Ok(changes)
     }
 
     fn make_same(&self, key: &mut Expr, alike: Option<Alike>) -> bool {
