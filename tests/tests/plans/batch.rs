@@ -6,6 +6,9 @@ use arrow::array::{
     ArrayRef, Float64Array, Int64Array, RecordBatch, StringViewArray, TimestampMicrosecondArray,
 };
 use datafusion::datasource::MemTable;
+use datafusion::execution::{SessionState, SessionStateBuilder};
+use datafusion::optimizer::Optimizer;
+use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::prelude::{SessionConfig, SessionContext};
 
 use super::engine::values;
@@ -32,7 +35,7 @@ pub(crate) fn is_plain(node: &Node) -> bool {
 pub(crate) fn answer(root: &Node, tables: &[Table]) -> Result<Vec<Vec<Value>>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     let config = SessionConfig::new().with_target_partitions(1);
-    let context = SessionContext::new_with_config(config);
+    let context = SessionContext::new_with_state(without_faulty_rules(config));
     for (index, table) in tables.iter().enumerate() {
         let rows = rows(index, table);
         let table_rows = MemTable::try_new(rows.schema(), vec![vec![rows]]);
@@ -48,6 +51,17 @@ pub(crate) fn answer(root: &Node, tables: &[Table]) -> Result<Vec<Vec<Value>>, S
         (0..batch.num_rows()).map(row).collect::<Vec<_>>()
     });
     Ok(rows.collect())
+}
+
+/// Statistics take a constant NULL for one distinct value, and filters go below a total, which has a row all the same.
+fn without_faulty_rules(config: SessionConfig) -> SessionState {
+    let (mut logical, mut physical) = (Optimizer::new().rules, PhysicalOptimizer::new().rules);
+    logical.retain(|rule| rule.name() != "push_down_filter");
+    physical.retain(|rule| {
+        rule.name() != "aggregate_statistics" && !rule.name().starts_with("FilterPushdown")
+    });
+    let state = SessionStateBuilder::new_with_default_features().with_config(config);
+    state.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build()
 }
 
 fn rows(index: usize, table: &Table) -> RecordBatch {

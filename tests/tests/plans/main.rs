@@ -1,9 +1,8 @@
 //! Random queries over random rows, against an interpreter of our own and, where their text is
 //! plain SQL, DataFusion's batch engine: when the rows have come but not the end, and at the end.
 //!
-//! `RAINSTORM_PLANS_SEED` and `RAINSTORM_PLANS_CASES` make longer or other runs, with
-//! `RAINSTORM_PLANS_ALL` also of what is known to go wrong. A failure shows the seed of its case,
-//! and the smallest script found that fails alike.
+//! `RAINSTORM_PLANS_SEED` and `RAINSTORM_PLANS_CASES` make longer or other runs. A failure shows the
+//! seed of its case, and the smallest script found that fails alike.
 
 mod attempt;
 mod batch;

@@ -95,3 +95,44 @@ fn times_that_are_an_exact_length_apart_are_joined() {
       AND x.ts BETWEEN y.ts + INTERVAL '2' SECOND AND y.ts + INTERVAL '2' SECOND;";
     check(readings() + query, &["1 x 7 5"], &["1 x 7 5"]);
 }
+
+/// Seed 20241403: a row with a NULL key came and went in one batch, and a join let its retraction go first.
+#[test]
+fn a_row_that_comes_and_goes_at_once_does_not_pass_for_expired() {
+    let query = "SET 'table.exec.state.ttl' = '2 h';
+      CREATE VIEW counts AS SELECT k, COUNT(*) AS n FROM a GROUP BY k;
+      SELECT x.k, y.n, y.n IN (SELECT v FROM a) FROM (SELECT k FROM a WHERE k = 9) AS x
+      LEFT JOIN a AS z ON x.k = z.k LEFT JOIN counts AS y ON z.v = y.k;";
+    check(readings() + query, &["1 x 9 1 TRUE"], &["1 x 9 1 TRUE"]);
+}
+
+/// Seed 7011452: what came after a NaN took its place.
+#[test]
+fn nan_is_the_greatest_number_of_a_window_and_infinity_may_be_its_least() {
+    let row = |k, f| format!(r#"{{"k": {k}, "f": "{f}", "ts": "2024-01-01 00:00:01.000"}}"#);
+    let rows = [row(1, "NaN"), row(1, "6"), row(2, "inf")];
+    let rows =
+        table("a", "k BIGINT, f DOUBLE, ts TIMESTAMP(3)", &[&rows[0]], &[&rows[1], &rows[2]]);
+    let query =
+        "SELECT k, MIN(f), MAX(f) FROM TABLE(TUMBLE(TABLE a, DESCRIPTOR(ts), INTERVAL '2' SECOND))
+      GROUP BY window_start, window_end, k;";
+    check(rows + query, &[], &["1 x 1 6.000000 NaN", "1 x 2 inf inf"]);
+}
+
+/// Seed 7002052, where DataFusion by itself is wrong.
+#[test]
+fn a_condition_on_constants_beside_a_total_leaves_its_row_out() {
+    let query = "SELECT COUNT(DISTINCT nothing), COUNT(DISTINCT two) FROM (
+      SELECT m, CAST(NULL AS INT) AS nothing, 2 AS two FROM (SELECT MIN(v) AS m FROM a)) WHERE nothing <> nothing;";
+    check(readings() + query, &["1 x 0 0"], &["1 x 0 0"]);
+}
+
+/// Seed 7003824, where the interpreter waits for both inputs.
+#[test]
+fn a_window_does_not_wait_for_an_input_of_which_no_row_can_count() {
+    let silent = table("b", "k BIGINT, ts TIMESTAMP(3)", &[], &[]);
+    let query = "CREATE VIEW u AS SELECT k, ts FROM a UNION ALL SELECT 3, ts FROM b;
+      SELECT COUNT(*) FROM TABLE(TUMBLE(TABLE u, DESCRIPTOR(ts), INTERVAL '4' SECOND))
+      WHERE k = 1 GROUP BY window_start, window_end;";
+    check(readings() + &silent + query, &["1 x 2"], &["1 x 2"]);
+}

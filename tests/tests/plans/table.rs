@@ -80,11 +80,17 @@ impl Table {
         table
     }
 
-    /// Puts both zeros and NaN among the floats.
+    /// Puts both zeros, infinities and NaN among the floats.
     pub(crate) fn add_odd_floats(&mut self, random: &mut Random) {
         for row in self.batches.iter_mut().flatten() {
             if random.percent(40) {
-                row[3] = Value::Float(*random.pick(&[0.0, -0.0, f64::NAN]));
+                row[3] = Value::Float(*random.pick(&[
+                    0.0,
+                    -0.0,
+                    f64::NAN,
+                    f64::INFINITY,
+                    -f64::INFINITY,
+                ]));
             }
         }
     }

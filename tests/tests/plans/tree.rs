@@ -75,6 +75,17 @@ pub(crate) struct Call {
     pub(crate) filter: Option<Expr>,
 }
 
+impl Call {
+    /// Returns the type of its result.
+    pub(crate) fn result(&self, input: &Node) -> Type {
+        match self.function {
+            Function::Rows | Function::Count | Function::CountDistinct => Type::Int,
+            Function::Average | Function::Variance => Type::Float,
+            _ => input.columns[self.column].of,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum JoinKind {
     Inner,

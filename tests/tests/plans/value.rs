@@ -102,7 +102,7 @@ impl Value {
         match self {
             Self::Null => "null".to_owned(),
             Self::Text(_) | Self::Time(_) => format!("\"{self}\""),
-            Self::Float(number) if number.is_nan() => "\"NaN\"".to_owned(),
+            Self::Float(number) if !number.is_finite() => format!("\"{number}\""),
             Self::Float(number) => format!("{number:.1}"),
             _ => self.to_string(),
         }

@@ -225,14 +225,7 @@ impl Generator<'_> {
         let filter = self.random.percent(30).then(|| self.condition(&input.columns, 1));
         let mut columns =
             keys.iter().map(|key| self.renamed(&input.columns[*key])).collect::<Vec<_>>();
-        for call in &calls {
-            let of = match call.function {
-                Function::Rows | Function::Count | Function::CountDistinct => Type::Int,
-                Function::Average | Function::Variance => Type::Float,
-                _ => input.columns[call.column].of,
-            };
-            columns.push(self.new_column(of));
-        }
+        columns.extend(calls.iter().map(|call| self.new_column(call.result(&input))));
         let having =
             (!keys.is_empty() && self.random.percent(20)).then(|| self.condition(&columns, 1));
         let aggregate =

@@ -59,9 +59,9 @@ impl Generator<'_> {
         columns
     }
 
-    /// Makes an aggregate of a column of integers.
+    /// Makes an aggregate whose result is an integer.
     fn number_call(&mut self, input: &Node) -> Option<Call> {
-        self.call(input, &Function::PLAIN).filter(|call| input.columns[call.column].of == Type::Int)
+        self.call(input, &Function::PLAIN).filter(|call| call.result(input) == Type::Int)
     }
 
     /// Chooses so many columns to sort by.
@@ -142,6 +142,11 @@ impl Generator<'_> {
             let fitting = columns.filter(|(_, it)| it.of == *of && it.role == Role::Plain);
             match &fitting.map(|(index, _)| index).collect::<Vec<_>>()[..] {
                 [] => self.expression(&input.columns, *of, 1),
+                // Of an infinity this makes a NaN with the sign bit.
+                [first, ..] if *of == Type::Float && self.random.percent(40) => {
+                    let [a, b, c] = [*first; 3].map(|it| Box::new(Expr::Column(it)));
+                    Expr::Arithmetic('+', a, Box::new(Expr::Arithmetic('-', b, c)))
+                }
                 fitting => Expr::Column(*self.random.pick(fitting)),
             }
         });
@@ -208,8 +213,9 @@ impl Generator<'_> {
 
     fn over(&mut self, input: Node) -> Node {
         let count = input.columns.len();
-        let aggregate = self.number_call(&input);
-        let call = match aggregate.filter(|_| self.random.percent(60)) {
+        let aggregate = self.call(&input, &Function::PLAIN).filter(|_| self.random.percent(60));
+        let of = aggregate.as_ref().map_or(Type::Int, |call| call.result(&input));
+        let call = match aggregate {
             Some(call) if self.random.percent(50) => OverCall::Range(call),
             Some(call) => OverCall::Rows(call, self.random.below(4)),
             None if self.random.percent(25) => {
@@ -223,8 +229,10 @@ impl Generator<'_> {
         let counts = matches!(call, OverCall::Number | OverCall::Rows(..) | OverCall::Shifted(..));
         let order_by = self.order(&input, if counts { count } else { 1 });
         let keys = (0..count).filter(|_| self.random.percent(25)).collect();
-        let at_most = self.random.percent(60).then(|| self.random.between(1, 3));
-        let columns = self.with_number(&input);
+        let at_most =
+            (of == Type::Int && self.random.percent(60)).then(|| self.random.between(1, 3));
+        let mut columns = self.with_number(&input);
+        columns[count].of = of;
         self.node(Op::Over(Over { input: Box::new(input), keys, order_by, call, at_most }), columns)
     }
 }

@@ -91,10 +91,14 @@ impl Interpreter<'_> {
                 let end = kept.values[if side == 0 { ends.0 } else { ends.1 }].ms();
                 let (window, ..) = join.left.window()?;
                 let (may, must) = self.fired(&inputs, window, end);
-                // What has no partner because of a NULL, or because none has, need not wait.
+                // What has no partner because of a NULL, or whatever its keys, need not wait.
                 let mut keys = join.on.iter().map(|(l, r)| if side == 0 { *l } else { *r });
                 let is_null = keys.any(|key| kept.values[key].is_null());
-                let alone = !matched && (is_null || self.is_never_met(join));
+                let meets = |other: &Row| {
+                    let [l, r] = if side == 0 { [kept, other] } else { [other, kept] };
+                    meets_condition(join, l, r)
+                };
+                let alone = !matched && (is_null || !self.rows(inputs[1 - side]).iter().any(meets));
                 (may || alone).then_some(Row { values, arrival_ms: None, due: must })
             }
             Bound::Interval(interval) => {
@@ -118,6 +122,7 @@ impl Interpreter<'_> {
     pub(super) fn may_lose_a_side(&self, node: &Node) -> bool {
         match &node.op {
             Op::Join(join) => self.is_never_met(join),
+            Op::Union(left, right) => self.rows(left).is_empty() || self.rows(right).is_empty(),
             Op::Semi(semi) => self.rows(&semi.right).is_empty(),
             _ => false,
         }
