@@ -22,9 +22,9 @@ mod interval;
 mod interval_arithmetic;
 mod lately;
 mod like;
+mod mended;
 mod moment;
 mod nested;
-mod of_floats;
 mod ordinality;
 mod percentile;
 mod regexp;
@@ -79,7 +79,7 @@ pub use volatile::{call_number, called_again, function_of_call, is_drawn, number
 /// Returns the aggregate functions that stand in for DataFusion's.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    [sum::functions(), average::functions(), of_floats::functions()].concat()
+    [sum::functions(), average::functions(), mended::functions()].concat()
 }
 
 /// Returns the functions that are added to DataFusion's.

@@ -249,7 +249,8 @@ impl Reach {
     fn key(&self, key: Expr) -> Expr {
         match self {
             Self::Exact(digits, scale) => cast(key, wide(*digits, *scale)),
-            Self::Double | Self::Length => key,
+            Self::Double => cast(key, DataType::Float64),
+            Self::Length => key,
             Self::Count(data_type, _) => {
                 let count = cast(cast(key, data_type.clone()), DataType::Int64);
                 cast(count, DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0))

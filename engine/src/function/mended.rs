@@ -1,4 +1,4 @@
-//! DataFusion's aggregates that are wrong about some floating point numbers, mended.
+//! DataFusion's aggregates that are wrong about some floating point numbers, or have no frames that slide.
 //!
 //! Its MIN and MAX begin each group with the greatest or least finite number, which stays where all numbers are infinite,
 //! and take whatever comes after a NaN for better than it. Its moments subtract what leaves a [frame](super::sliding).
@@ -10,6 +10,7 @@ use arrow::array::{ArrowNativeTypeOp, ArrowPrimitiveType};
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::all_default_aggregate_functions;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{
@@ -20,14 +21,18 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_o
 use super::sliding;
 
 pub(super) fn functions() -> Vec<Arc<AggregateUDF>> {
-    let is_moment = |name: &str| sliding::has(name) && !["sum", "avg"].contains(&name);
-    let all = all_default_aggregate_functions().into_iter();
-    let wrong = all.filter(|it| is_moment(it.name()) || it.is_descending().is_some());
-    wrong.map(|inner| Arc::new(AggregateUDF::from(OfFloats { inner }))).collect()
+    let is_wrong = |function: &Arc<AggregateUDF>| match function.name() {
+        "min" | "max" | "bool_and" | "bool_or" => true,
+        // These are ours.
+        "sum" | "avg" => false,
+        other => sliding::has(other),
+    };
+    let wrong = all_default_aggregate_functions().into_iter().filter(is_wrong);
+    wrong.map(|inner| Arc::new(AggregateUDF::from(Mended { inner }))).collect()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct OfFloats {
+struct Mended {
     inner: Arc<AggregateUDF>,
 }
 
@@ -48,7 +53,7 @@ fn min_max<T: ArrowPrimitiveType + Send>(is_max: bool) -> Box<dyn GroupsAccumula
     )
 }
 
-impl AggregateUDFImpl for OfFloats {
+impl AggregateUDFImpl for Mended {
     fn name(&self) -> &str {
         self.inner.name()
     }
@@ -78,8 +83,12 @@ impl AggregateUDFImpl for OfFloats {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        sliding::accumulator(self.name(), &args)
-            .map_or_else(|| self.inner.create_sliding_accumulator(args), Ok)
+        match self.name() {
+            "bool_and" => min_udaf().create_sliding_accumulator(args),
+            "bool_or" => max_udaf().create_sliding_accumulator(args),
+            other => sliding::accumulator(other, &args)
+                .map_or_else(|| self.inner.create_sliding_accumulator(args), Ok),
+        }
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
