@@ -117,8 +117,8 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
             &|expr, schema| Ok(coarser::of_expr(expr, schema, &to_coarser)),
             &|expr, schema| Ok(maps::of_expr(expr, schema)),
             &|expr, schema| Ok(texts.of_expr(expr, schema)),
-            &|expr, _| Ok(lists::of_expr(expr)),
             &|expr, schema| equality.of_expr(expr, schema),
+            &|expr, _| Ok(lists::of_expr(expr)),
         ],
     )?;
     // What a node puts around its expressions comes after what is in them.

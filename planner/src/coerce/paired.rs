@@ -10,16 +10,18 @@ use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::{
     Expr, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection, binary_expr, ident, lit,
 };
+use sqlparser::tokenizer::Span;
 
 use super::hoist::{self, columns_of};
+use crate::error::{fail, unsupported};
 use crate::walk::is_subquery;
 
 const IS_PAIRED: &str = "is paired";
 
-/// Rewrites such a join. `None` for others, and where its sides might not give the same rows twice.
+/// Rewrites such a join. `None` for others, and where its condition is met by chance.
 ///
 /// # Errors
-/// None of its own.
+/// `Unsupported` where its sides might not give the same rows twice.
 pub(super) fn of_join(join: &Join) -> Result<Option<LogicalPlan>> {
     let Some(condition) = join.filter.as_ref().filter(|it| !it.is_volatile()) else {
         return Ok(None);
@@ -33,11 +35,13 @@ pub(super) fn of_join(join: &Join) -> Result<Option<LogicalPlan>> {
         Ok(is_subquery(part)
             && [&join.left, &join.right].iter().all(|it| !of_side(it, part).is_empty()))
     };
-    if !condition.exists(is_about_both)?
-        || !is_repeatable(&join.left)?
-        || !is_repeatable(&join.right)?
-    {
+    if !condition.exists(is_about_both)? {
         return Ok(None);
+    }
+    if !is_repeatable(&join.left)? || !is_repeatable(&join.right)? {
+        let message = "a subquery about both sides of an outer join is not supported where they have LIMIT, OVER, RANDOM or the time";
+        let help = "write that side into a table first, or ask the subquery about one side";
+        return Err(fail(unsupported(Span::empty(), message).with_help(help)));
     }
     let (left, right) = (of_side(&join.left, condition), of_side(&join.right, condition));
     let inner = values(&join.left, &left)?.join_on(

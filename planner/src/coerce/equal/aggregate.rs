@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -34,18 +34,24 @@ impl Equality {
         let preserver = NamePreserver::new_for_projection();
         let mut changed = false;
         let mut groups = Vec::with_capacity(group_expr.len());
+        let mut of_key = |key: Expr| {
+            let Some(function) = self.grouping(&key, input.schema())? else {
+                return Ok(Transformed::no(key));
+            };
+            changed = true;
+            Ok(Transformed::yes(
+                preserver.save(&key).restore(call(function, unaliased(&key).clone())),
+            ))
+        };
         for expr in group_expr {
-            if let Expr::GroupingSet(set) = expr {
+            groups.push(if let Expr::GroupingSet(set) = expr {
                 for expr in set.distinct_expr() {
                     refuse_in_sets(alike(expr, input.schema())?)?;
                 }
-            } else if let Some(function) = self.grouping(expr, input.schema())? {
-                let name = preserver.save(expr);
-                groups.push(name.restore(call(function, unaliased(expr).clone())));
-                changed = true;
-                continue;
-            }
-            groups.push(expr.clone());
+                expr.clone().map_children(&mut of_key)?.data
+            } else {
+                of_key(expr.clone())?.data
+            });
         }
         let mut calls = Vec::with_capacity(aggr_expr.len());
         let mut kinds = vec![Call::Same; groups.len()];

@@ -1,18 +1,20 @@
 //! Comparisons in expressions.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
-    BinaryExpr, Cast, Expr, ExprSchemable, LogicalPlanBuilder, Operator, Subquery, when,
+    BinaryExpr, Cast, Expr, ExprSchemable, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
+    Projection, Subquery, when,
 };
 use rainstorm_engine::function::interval_length;
 
-use super::{Alike, Equality, alike, call, is_interval, is_of, refuse_holding};
+use super::{Equality, alike, call, is_interval, is_of, refuse_holding};
 use crate::coerce::compared::compared;
 
 /// Functions that compare the elements of arrays.
@@ -64,18 +66,39 @@ impl Equality {
                 let changed = self.against_query(&mut test.expr, &mut test.subquery, schema)?;
                 Ok(Transformed::new_transformed(Expr::SetComparison(test), changed))
             }
-            // It becomes the key of a join, which it does below an aggregation only as it is.
-            Expr::BinaryExpr(BinaryExpr { ref left, op: Operator::Eq, .. })
-                if expr.contains_outer() && alike(left, schema)? == Some(Alike::Floats) =>
-            {
-                Ok(Transformed::no(expr))
-            }
             mut expr => {
                 let by_operator = matches!(expr, Expr::BinaryExpr(_) | Expr::Between(_));
-                let changed = self.compare(compared(&mut expr), by_operator, schema)?;
+                let is_key = is_correlation(&expr);
+                let mut operands = compared(&mut expr);
+                operands.retain(|it| !(is_key && is_float_column(it, schema)));
+                let changed = self.compare(operands, by_operator, schema)?;
                 Ok(Transformed::new_transformed(expr, changed))
             }
         }
+    }
+
+    /// Makes all NaN one in the columns by which a subquery is correlated, below its filter: above an aggregation
+    /// DataFusion makes a key of nothing but a plain column.
+    pub(super) fn of_filter(&self, mut filter: Filter) -> Result<Transformed<LogicalPlan>> {
+        let schema = Arc::clone(filter.input.schema());
+        let mut keys = HashSet::new();
+        filter.predicate.apply(|part| {
+            keys.extend(is_correlation(part).then(|| part.column_refs()).into_iter().flatten());
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        keys.retain(|key| is_float_column(&Expr::Column((*key).clone()), &schema));
+        if keys.is_empty() {
+            return Ok(Transformed::no(LogicalPlan::Filter(filter)));
+        }
+        let columns = schema.columns().into_iter().map(|column| {
+            if !keys.contains(&column) {
+                return Expr::Column(column);
+            }
+            call(&self.nans, column.clone().into()).alias_qualified(column.relation, column.name)
+        });
+        let columns = Projection::try_new(columns.collect(), Arc::clone(&filter.input))?;
+        filter.input = Arc::new(LogicalPlan::Projection(columns));
+        Ok(Transformed::yes(LogicalPlan::Filter(filter)))
     }
 
     /// Makes of expressions that are compared with each other, by an operator or by hashes, such
@@ -224,4 +247,15 @@ fn duration(expr: &Expr, unit: TimeUnit, schema: &DFSchema) -> Option<Expr> {
         }
         _ => None,
     }
+}
+
+/// Tells whether an expression is an equality with a column of the query around.
+fn is_correlation(expr: &Expr) -> bool {
+    matches!(expr, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. })) && expr.contains_outer()
+}
+
+/// Tells whether an expression is a column of floats, or a cast of one.
+fn is_float_column(expr: &Expr, schema: &DFSchema) -> bool {
+    let column = if let Expr::Cast(cast) = expr { &*cast.expr } else { expr };
+    matches!(column, Expr::Column(_)) && column.get_type(schema).is_ok_and(|of| of.is_floating())
 }

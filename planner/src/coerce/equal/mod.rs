@@ -80,6 +80,7 @@ impl Equality {
                 let changed = self.sort_keys(&mut sort.expr, sort.input.schema())?;
                 Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), changed))
             }
+            LogicalPlan::Filter(filter) => self.of_filter(filter),
             LogicalPlan::Join(join) => self.of_join(join),
             LogicalPlan::Distinct(Distinct::All(input)) => self.of_distinct(input),
             plan => Ok(Transformed::no(plan)),
