@@ -94,7 +94,9 @@ fn order(table: &StateTable) -> Result<Option<Vec<u32>>> {
     }
     // A counting sort.
     let mut places = vec![0; groups.iter().max().map_or(0, |last| usize::from(*last) + 1)];
-    groups.iter().for_each(|group| places[usize::from(*group)] += 1);
+    for group in groups {
+        places[usize::from(*group)] += 1;
+    }
     let mut next = 0;
     for place in &mut places {
         next += std::mem::replace(place, next);
