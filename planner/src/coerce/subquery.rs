@@ -303,7 +303,7 @@ fn refuse_numbered(subquery: &Subquery, exists: bool) -> Result<()> {
 }
 
 /// Tells whether a plan or what is below it has columns of the query around.
-fn is_correlated(plan: &LogicalPlan) -> Result<bool> {
+pub(super) fn is_correlated(plan: &LogicalPlan) -> Result<bool> {
     let is_outer = |part: &Expr| Ok(matches!(part, Expr::OuterReferenceColumn(..)));
     plan.exists(|node| {
         let mut found = false;

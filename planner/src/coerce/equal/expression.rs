@@ -16,6 +16,8 @@ use rainstorm_engine::function::interval_length;
 
 use super::{Equality, alike, call, is_interval, is_of, refuse_holding};
 use crate::coerce::compared::compared;
+use crate::coerce::subquery::is_correlated;
+use crate::visit::Rewrite;
 
 /// Functions that compare the elements of arrays.
 const OF_ELEMENTS: &[&str] = &[
@@ -89,6 +91,17 @@ impl Equality {
         keys.retain(|key| is_float_column(&Expr::Column((*key).clone()), &schema));
         if keys.is_empty() {
             return Ok(Transformed::no(LogicalPlan::Filter(filter)));
+        }
+        if is_correlated(&filter.input)? {
+            // The condition below needs its columns to come up here as they are.
+            let wrapped = filter.predicate.clone().rewrite_up(|part| match &part {
+                Expr::Column(column) if keys.contains(column) => {
+                    Ok(Transformed::yes(call(&self.nans, part)))
+                }
+                _ => Ok(Transformed::no(part)),
+            })?;
+            filter.predicate = wrapped.data;
+            return Ok(Transformed::yes(LogicalPlan::Filter(filter)));
         }
         let columns = schema.columns().into_iter().map(|column| {
             if !keys.contains(&column) {
