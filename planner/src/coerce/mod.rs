@@ -46,6 +46,7 @@ pub(crate) use self::compared::compares;
 pub(crate) use self::drawn::draws;
 use self::equal::Equality;
 pub(crate) use self::rows::{by_position, renamed_to, same_shape};
+pub(crate) use self::scalar_subquery::gathers_value;
 use self::texts::Texts;
 use crate::options::options;
 use crate::session::QueryContext;

@@ -6,10 +6,12 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, JoinType};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, lit};
 use rainstorm_engine::function::Registry;
 
 use crate::walk::with_parts_joined;
+
+const ROWS: &str = "rows of a subquery";
 
 /// Makes joins of a node's queries that are not correlated; DataFusion does so of the others.
 ///
@@ -37,7 +39,7 @@ fn joined(
     let mut value = only_column(&rows);
     if !is_total(query) {
         // An aggregate shows what stands at a flush, and not each row that replaces another.
-        let all = functions.udaf("array_agg")?.call(vec![value]);
+        let all = functions.udaf("array_agg")?.call(vec![value]).alias(ROWS);
         rows = rows.aggregate(Vec::<Expr>::new(), [all])?;
         value = functions.udf("element")?.call(vec![only_column(&rows)]);
     }
@@ -48,6 +50,11 @@ fn joined(
     let joined =
         LogicalPlanBuilder::from(Arc::clone(input)).join_on(rows, join_type, [lit(true)])?;
     Ok((Expr::Column(Column::new_unqualified(name)), joined.build()?))
+}
+
+/// Tells whether an aggregation gathers the rows of a query that may have one at most.
+pub(crate) fn gathers_value(aggregate: &Aggregate) -> bool {
+    aggregate.schema.has_column_with_unqualified_name(ROWS)
 }
 
 /// Tells whether a query aggregates all rows into one.

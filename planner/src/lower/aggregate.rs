@@ -20,6 +20,7 @@ use super::expr::{columns_of, renumber};
 use super::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use super::relation::{Layout, Place, Relation, field_of, window_fields};
 use super::{Lowering, Share};
+use crate::coerce::gathers_value;
 use crate::rewrite::filtered;
 use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
 
@@ -38,7 +39,9 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let mut input = self.lower(below)?;
+        let is_replaced =
+            gathers_value(aggregate) && below.properties.changes == ChangelogMode::Retract;
+        let mut input = if is_replaced { self.lower_in_order(below)? } else { self.lower(below)? };
         let schema = aggregate.input.schema();
         let groups: Vec<&Expr> = aggregate.group_expr.iter().map(unaliased).collect();
         let window = GroupWindow::of(aggregate, &below.properties);
@@ -66,6 +69,14 @@ impl Lowering<'_> {
             Some(window) => self.window_aggregate(&window, prepared),
             None => self.group_aggregate(prepared, node, below),
         }
+    }
+
+    /// Lowers a plan with one task for each operator, so that no row overtakes the retraction of the one that it replaces.
+    fn lower_in_order(&mut self, node: &Derived<'_>) -> Result<Relation> {
+        let above = std::mem::replace(&mut self.parallelism, 1);
+        let lowered = self.lower(node);
+        self.parallelism = above;
+        lowered
     }
 
     /// Refuses rows taken back where they cannot be.

@@ -57,6 +57,8 @@ pub(crate) struct Lowering<'a> {
     /// The node of each source that has been made.
     sources: BTreeMap<usize, FlowId>,
     settings: &'a JobSettings,
+    source_parallelism: usize,
+    /// Of operators that have keys.
     parallelism: usize,
     /// What is asked of the query that is lowered.
     results: Results,
@@ -100,6 +102,7 @@ impl<'a> Lowering<'a> {
             sites,
             sources: BTreeMap::new(),
             settings,
+            source_parallelism: parallelism,
             parallelism,
             results: Results::Changes,
             longer_ttl: None,

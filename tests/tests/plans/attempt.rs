@@ -114,7 +114,11 @@ impl Checkpoint {
 
 impl Subtask {
     async fn report(&mut self) -> Result<()> {
-        let event = self.events.recv().await;
+        let mut event = self.events.recv().await;
+        // A LIMIT says so, and sources go on to their end.
+        if matches!(event, Some(TaskEvent::Satisfied)) {
+            event = self.events.recv().await;
+        }
         self.has_ended = matches!(event, Some(TaskEvent::Finished { .. }));
         let TaskSnapshot { operators, splits, .. } = match event {
             Some(TaskEvent::Snapshot { snapshot, .. } | TaskEvent::Finished { snapshot, .. }) => {

@@ -136,3 +136,16 @@ fn a_window_does_not_wait_for_an_input_of_which_no_row_can_count() {
       WHERE k = 1 GROUP BY window_start, window_end;";
     check(readings() + &silent + query, &["1 x 2"], &["1 x 2"]);
 }
+
+/// In two tasks the new row might come a flush before the old one goes, which would be two rows.
+#[test]
+fn the_row_of_a_subquery_is_replaced_by_one_task() {
+    let query =
+        "SELECT v, (SELECT DISTINCT MAX(v) FROM a WHERE k = 1 GROUP BY k) FROM a WHERE k = 9;";
+    let planned = on_thread(move || plan(&(readings() + query), 3));
+    let graph = planned.join().expect("a thread that ends").expect("a query that is planned");
+    let mut keyed = graph.stages.iter().filter(|stage| stage.source.is_none());
+    assert!(keyed.all(|stage| stage.parallelism == 1
+        || stage.chain.iter().all(|it| it.spec.facts().state.is_none())));
+    check(readings() + query, &["1 x 9 7"], &["1 x 9 7"]);
+}
