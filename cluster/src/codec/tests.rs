@@ -5,7 +5,6 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::common::{JoinType, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::functions_aggregate::count::count_udaf;
-use datafusion::functions_aggregate::min_max::max_udaf;
 use datafusion::logical_expr::{Operator, WindowFrame, WindowFunctionDefinition};
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
@@ -72,7 +71,7 @@ fn projection() -> OperatorNode {
 
 fn max_price() -> AggregateCall {
     AggregateCall {
-        function: max_udaf(),
+        function: Arc::clone(&functions().aggregate_functions()["max"]),
         args: vec![column(1)],
         filter: Some(price_over(10)),
         distinct: false,
@@ -158,7 +157,9 @@ fn ordered() -> [OperatorNode; 3] {
         ttl: None,
     };
     let average = OverCall {
-        function: WindowFunctionDefinition::AggregateUDF(max_udaf()),
+        function: WindowFunctionDefinition::AggregateUDF(Arc::clone(
+            &functions().aggregate_functions()["max"],
+        )),
         args: vec![column(1)],
         filter: Some(price_over(1)),
         distinct: true,
