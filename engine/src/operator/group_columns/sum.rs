@@ -119,9 +119,9 @@ impl<T, W: ArrowPrimitiveType> Sum<T, W> {
         Self { sums, counts, kind, finish, values }
     }
 
-    fn sums(&self, ids: &[u32]) -> PrimitiveArray<W> {
-        let sums = PrimitiveArray::from_iter_values(ids.iter().map(|id| self.sums[*id as usize]));
-        sums.with_data_type(self.kind.clone())
+    fn sums(&self, ids: &[u32], nulls: Option<NullBuffer>) -> PrimitiveArray<W> {
+        let sums = ids.iter().map(|id| self.sums[*id as usize]).collect();
+        PrimitiveArray::new(sums, nulls).with_data_type(self.kind.clone())
     }
 }
 
@@ -149,10 +149,10 @@ where
     }
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
-        let (counts, (kind, sums, _)) = (pick(&self.counts, ids), self.sums(ids).into_parts());
+        let counts = pick(&self.counts, ids);
         let filled: NullBuffer = counts.values().iter().map(|count| *count > 0).collect();
         let nulls = (filled.null_count() > 0).then_some(filled);
-        (self.finish)(PrimitiveArray::new(sums, nulls).with_data_type(kind), counts.values())
+        (self.finish)(self.sums(ids, nulls), counts.values())
     }
 
     fn is_zero(&self, id: u32) -> bool {
@@ -171,7 +171,7 @@ where
     }
 
     fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
-        Ok(vec![Arc::new(self.sums(ids)), Arc::new(pick(&self.counts, ids))])
+        Ok(vec![Arc::new(self.sums(ids, None)), Arc::new(pick(&self.counts, ids))])
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
