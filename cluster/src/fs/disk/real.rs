@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use super::{Disk, DiskFile, Space};
 
 /// The kernel caches a write in pages as large as it is. A virtual machine gives its large free pages back to its host,
-/// and takes ten times as long to get one again as to fill it.
+/// and getting one again takes longer than filling it.
 const WRITE_BYTES_MAX: usize = 64 << 10;
 
 /// The operating system's files, until it is [closed](Self::close). Clones are closed together.
