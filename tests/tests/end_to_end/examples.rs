@@ -1,12 +1,13 @@
-//! Every example runs, and prints the same when it is run again.
+//! Every example runs, prints what it says it does, and the same when it is run again.
 
 use libtest_mimic::{Failed, Trial};
 
 use super::program::{Place, expect_equal, repository, trial};
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let folder = std::fs::read_dir(repository().join("sql-examples")).expect("the examples");
-    let mut files = folder
+    let mut files = ["sql-examples", "sql-examples/shop"]
+        .into_iter()
+        .flat_map(|folder| std::fs::read_dir(repository().join(folder)).expect("the examples"))
         .map(|entry| entry.expect("an entry of a folder").path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "sql"))
         .collect::<Vec<_>>();
@@ -21,6 +22,10 @@ async fn runs_twice(path: std::path::PathBuf) -> Result<(), Failed> {
     let first = place.run(["run", file]).await.success()?;
     if first.trim().is_empty() {
         return Err("the example prints nothing".into());
+    }
+    if let Some((_, said)) = std::fs::read_to_string(&path)?.split_once("-- It prints:\n") {
+        let lines = said.split_inclusive('\n').map(|line| line.strip_prefix("-- ").unwrap_or(line));
+        expect_equal(&first, &lines.collect::<String>())?;
     }
     let second = place.run(["run", file]).await.success()?;
     expect_equal(&second, &first)
