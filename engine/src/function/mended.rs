@@ -1,13 +1,15 @@
 //! DataFusion's aggregates that are wrong about some floating point numbers, or have no frames that slide.
 //!
 //! Its MIN and MAX begin each group with the greatest or least finite number, which stays where all numbers are infinite,
-//! and take whatever comes after a NaN for better than it. Its moments subtract what leaves a [frame](super::sliding).
+//! and take whatever comes after a NaN for better than it. Its moments subtract what leaves a [frame](super::sliding),
+//! and say that a single number has no spread without looking at it.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use arrow::array::{ArrowNativeTypeOp, ArrowPrimitiveType};
+use arrow::array::{ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, AsArray};
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
+use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::functions_aggregate::all_default_aggregate_functions;
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
@@ -53,6 +55,41 @@ fn min_max<T: ArrowPrimitiveType + Send>(is_max: bool) -> Box<dyn GroupsAccumula
     )
 }
 
+/// `VAR_POP` or `STDDEV_POP`, which are NaN where a number is not finite, be it the only one.
+#[derive(Debug)]
+struct PopulationSpread(Box<dyn Accumulator>);
+
+impl Accumulator for PopulationSpread {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.0.update_batch(values)
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        // A state has the mean, or with DISTINCT a list of the numbers.
+        let is_finite = |part: &ScalarValue| match part {
+            ScalarValue::Float64(Some(number)) => number.is_finite(),
+            ScalarValue::List(list) => (list.values().as_primitive_opt::<Float64Type>())
+                .is_none_or(|numbers| numbers.values().iter().all(|it| it.is_finite())),
+            _ => true,
+        };
+        let spread = self.0.evaluate()?;
+        let is_wrong = spread == 0.0_f64.into() && !self.0.state()?.iter().all(is_finite);
+        Ok(if is_wrong { f64::NAN.into() } else { spread })
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        self.0.state()
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        self.0.merge_batch(states)
+    }
+
+    fn size(&self) -> usize {
+        self.0.size()
+    }
+}
+
 impl AggregateUDFImpl for Mended {
     fn name(&self) -> &str {
         self.inner.name()
@@ -79,7 +116,9 @@ impl AggregateUDFImpl for Mended {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.inner.accumulator(args)
+        let inner = self.inner.accumulator(args)?;
+        let is_of_all = matches!(self.name(), "var_pop" | "stddev_pop");
+        Ok(if is_of_all { Box::new(PopulationSpread(inner)) } else { inner })
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
