@@ -73,9 +73,9 @@ impl Lowering<'_> {
 
     /// Lowers a plan with one task for each operator, so that no row overtakes the retraction of the one that it replaces.
     fn lower_in_order(&mut self, node: &Derived<'_>) -> Result<Relation> {
-        let above = std::mem::replace(&mut self.parallelism, 1);
+        let above = std::mem::replace(&mut self.flow.in_order, true);
         let lowered = self.lower(node);
-        self.parallelism = above;
+        self.flow.in_order = above;
         lowered
     }
 
@@ -261,7 +261,7 @@ impl Lowering<'_> {
         let fields = key_fields.chain(call_fields).chain(more.iter().cloned()).collect();
         let own_keys = (0..keys.len()).collect::<Vec<_>>();
         let partitioned = (!keys.is_empty()).then_some(own_keys);
-        let parallelism = if keys.is_empty() { 1 } else { self.parallelism };
+        let parallelism = self.tasks_for(&keys);
         let distribution =
             if keys.is_empty() { Distribution::Single } else { Distribution::Keys(keys) };
         Ok(self.flow.add(FlowNode {

@@ -62,20 +62,26 @@ pub(super) struct FlowNode {
 #[derive(Debug, Default)]
 pub(super) struct Flow {
     nodes: Vec<FlowNode>,
+    /// Whether what is added has to run as one task. It is then never one with what need not, at any parallelism.
+    pub(super) in_order: bool,
+    /// The same of each node.
+    were_in_order: Vec<bool>,
 }
 
 impl Flow {
     /// Adds a node, or finds an equal one.
     pub(super) fn add(&mut self, node: FlowNode) -> FlowId {
-        let is_equal = |known: &FlowNode| {
-            known.ports == node.ports
+        let is_equal = |(known, in_order): (&FlowNode, &bool)| {
+            *in_order == self.in_order
+                && known.ports == node.ports
                 && known.schema == node.schema
                 && known.kind.does_the_same(&node.kind)
         };
-        if let Some(place) = self.nodes.iter().position(is_equal) {
+        if let Some(place) = self.nodes.iter().zip(&self.were_in_order).position(is_equal) {
             return FlowId(place);
         }
         self.nodes.push(node);
+        self.were_in_order.push(self.in_order);
         FlowId(self.nodes.len() - 1)
     }
 

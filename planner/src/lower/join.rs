@@ -358,7 +358,7 @@ impl Lowering<'_> {
             ],
             schema: joined_schema(left.schema(&self.flow)?, right.schema(&self.flow)?, join_type),
             changelog,
-            parallelism: if keyed { self.parallelism } else { 1 },
+            parallelism: self.tasks_for(&sides.on),
             partitioned: (keyed && keeps_keys).then_some(left_keys),
         };
         let columns = joined_columns(sides, join_type, &self.flow)?;

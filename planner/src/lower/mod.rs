@@ -57,8 +57,6 @@ pub(crate) struct Lowering<'a> {
     /// The node of each source that has been made.
     sources: BTreeMap<usize, FlowId>,
     settings: &'a JobSettings,
-    source_parallelism: usize,
-    /// Of operators that have keys.
     parallelism: usize,
     /// What is asked of the query that is lowered.
     results: Results,
@@ -102,7 +100,6 @@ impl<'a> Lowering<'a> {
             sites,
             sources: BTreeMap::new(),
             settings,
-            source_parallelism: parallelism,
             parallelism,
             results: Results::Changes,
             longer_ttl: None,
@@ -145,6 +142,11 @@ impl<'a> Lowering<'a> {
     fn unsupported<T>(&self, what: impl Into<String>, help: &str) -> Result<T> {
         let error = unsupported(Span::empty(), format!("{} is not supported", what.into()));
         Err(fail(if help.is_empty() { error } else { error.with_help(help) }))
+    }
+
+    /// Returns the parallelism of an operator that divides rows by these keys.
+    fn tasks_for<K>(&self, keys: &[K]) -> usize {
+        if keys.is_empty() || self.flow.in_order { 1 } else { self.parallelism }
     }
 
     fn warn(&mut self, warning: String) {

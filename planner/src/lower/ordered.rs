@@ -70,7 +70,7 @@ impl Lowering<'_> {
             ports: vec![Port { from: input.nodes, distribution }],
             schema: schema_of(fields),
             changelog,
-            parallelism: if keys.is_empty() { 1 } else { self.parallelism },
+            parallelism: self.tasks_for(&keys),
             partitioned,
         });
         Ok(Relation { nodes: vec![node], columns, pending: None })

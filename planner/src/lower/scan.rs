@@ -106,7 +106,7 @@ impl Lowering<'_> {
             ports: Vec::new(),
             schema: node_schema,
             changelog: ChangelogMode::AppendOnly,
-            parallelism: self.source_parallelism,
+            parallelism: self.parallelism,
             partitioned: None,
         });
         Ok(if prepared_at_source { node } else { chain(&mut self.flow, node, steps) })

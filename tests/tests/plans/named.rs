@@ -1,5 +1,7 @@
 //! Queries that went wrong once, each with what it emits before the end and by the end.
 
+use rainstorm_engine::graph::OperatorSpec;
+
 use super::engine::{Changes, Emitted, plan, run};
 use super::on_thread;
 use super::value::Value;
@@ -148,4 +150,29 @@ fn the_row_of_a_subquery_is_replaced_by_one_task() {
     assert!(keyed.all(|stage| stage.parallelism == 1
         || stage.chain.iter().all(|it| it.spec.facts().state.is_none())));
     check(readings() + query, &["1 x 9 7"], &["1 x 9 7"]);
+}
+
+/// Of one task there is also what the query around computes alike.
+#[test]
+fn a_subquery_that_is_replaced_shares_no_tasks_with_the_query_around() {
+    let query = "WITH tops AS (SELECT k, MAX(v) AS top FROM a GROUP BY k)
+      SELECT k, (SELECT k FROM tops WHERE top = 7) FROM tops WHERE top = 7;";
+    let planned = on_thread(move || plan(&(readings() + query), 3));
+    let graph = planned.join().expect("a thread that ends").expect("a query that is planned");
+    let by_key = |spec: &OperatorSpec| matches!(spec, OperatorSpec::GroupAggregate(it) if !it.keys.is_empty());
+    let stages = graph.stages.iter().filter(|stage| stage.chain.iter().any(|it| by_key(&it.spec)));
+    assert_eq!(stages.map(|stage| stage.parallelism).collect::<Vec<_>>(), [3, 1]);
+    check(readings() + query, &["1 x 1 1"], &["1 x 1 1"]);
+}
+
+/// Seed 7021736.
+#[test]
+fn a_window_does_not_wait_for_a_join_whose_condition_is_never_true() {
+    let query = "WITH never AS (
+        SELECT x.k, x.ts FROM a AS x JOIN a AS y ON x.k = y.k AND x.ts = y.ts AND 2 IS NULL)
+      SELECT v FROM TABLE(TUMBLE(TABLE a, DESCRIPTOR(ts), INTERVAL '4' SECOND)) AS l
+      WHERE k = 1 AND NOT EXISTS (
+        SELECT 1 FROM TABLE(TUMBLE(TABLE never, DESCRIPTOR(ts), INTERVAL '4' SECOND)) AS r
+        WHERE r.k = l.k AND r.window_start = l.window_start AND r.window_end = l.window_end);";
+    check(readings() + query, &["1 x 5", "1 x 7"], &["1 x 5", "1 x 7"]);
 }
