@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rainstorm_engine::Result;
 use rainstorm_engine::state::file::Selection;
-use rainstorm_engine::state::{Merger, StateTables, gather};
+use rainstorm_engine::state::{Merger, StateKind, StateTables, gather};
 use rainstorm_proto::worker::StateReference;
 use rainstorm_proto::worker::state_reference::Location;
 use tokio_util::task::AbortOnDropHandle;
@@ -34,6 +34,15 @@ struct File {
     reference: StateReference,
     /// What its rows take in memory.
     row_bytes: usize,
+    has_tombstones: bool,
+}
+
+impl File {
+    fn new(reference: StateReference, tables: &StateTables) -> Self {
+        let mut kinds = tables.iter().map(|(_, table)| table.kind);
+        let has_tombstones = kinds.any(|kind| matches!(kind, StateKind::Tombstones { .. }));
+        Self { reference, row_bytes: bytes_of(tables), has_tombstones }
+    }
 }
 
 struct Compaction {
@@ -61,7 +70,7 @@ impl DeltaChain {
                 Ok(reference @ StateReference { location: Some(Location::Inline(_)), .. }) => {
                     (inline, self.unwritten) = (Some(reference), part);
                 }
-                Ok(reference) => self.files.push(File { reference, row_bytes: bytes_of(&part) }),
+                Ok(reference) => self.files.push(File::new(reference, &part)),
                 Err(error) => {
                     self.unwritten = std::iter::once(part).chain(parts).flatten().collect();
                     return Err(error);
@@ -103,10 +112,11 @@ impl DeltaChain {
     }
 
     /// Returns from which file on the chain is to be merged. All of it is once half must be void, so that state
-    /// which only grows is never rewritten.
+    /// which only grows is never rewritten, also where its rows share their strings in memory.
     fn first_due(&self, held_bytes: usize) -> Option<usize> {
         let bytes: usize = self.files.iter().map(|file| file.row_bytes).sum();
-        if bytes > COMPACTED_BYTES_MIN.max(2 * held_bytes.max(self.compacted_bytes)) {
+        let has_void = self.files.iter().any(|file| file.has_tombstones);
+        if has_void && bytes > COMPACTED_BYTES_MIN.max(2 * held_bytes.max(self.compacted_bytes)) {
             return Some(0);
         }
         TIERS.into_iter().find_map(|(count, bytes_max)| {
@@ -156,7 +166,7 @@ async fn merge_files(
 }
 
 async fn write_file(tables: StateTables, writer: &mut PartWriter) -> Result<File> {
-    Ok(File { row_bytes: bytes_of(&tables), reference: writer.write(tables, false).await? })
+    Ok(File::new(writer.write(tables.clone(), false).await?, &tables))
 }
 
 #[cfg(test)]
@@ -166,7 +176,7 @@ mod tests {
     use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt64Array};
     use arrow::datatypes::UInt64Type;
     use rainstorm_engine::OperatorId;
-    use rainstorm_engine::state::{StateKind, StateTable};
+    use rainstorm_engine::state::StateTable;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 
@@ -237,6 +247,19 @@ mod tests {
             failures > 0 && firsts.contains(&0) && firsts.iter().any(|first| *first > 0),
             "{firsts:?}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_chain_that_only_grows_is_not_rewritten_however_little_it_takes_in_memory() {
+        let mut writer = PartWriter::new(Arc::new(LossyStore::default()), String::new());
+        let mut chain = DeltaChain::default();
+        let slots: Vec<u64> = (0..COMPACTED_BYTES_MIN as u64 / 8).collect();
+        let delta = table(StateKind::Delta { subtask: 0 }, [slots.clone(), slots.clone()]);
+        chain.append(vec![delta.clone()], &mut writer).await.unwrap();
+        assert_eq!(chain.first_due(0), None);
+        let void = table(StateKind::Tombstones { subtask: 0 }, [vec![0], vec![slots.len() as u64]]);
+        chain.append(vec![void, delta], &mut writer).await.unwrap();
+        assert_eq!(chain.first_due(0), Some(0));
     }
 
     #[test]
