@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
-use rainstorm_engine::held::row_bytes;
 use rainstorm_engine::state::file::{self, Selection};
 use rainstorm_engine::state::{Merger, StateTables};
 use rainstorm_engine::{Error, Result, spawn_blocking};
@@ -20,14 +19,14 @@ const INLINE_BYTES: usize = 64 << 10;
 
 /// Returns what the rows of tables take, in bytes.
 pub(super) fn bytes_of(tables: &StateTables) -> usize {
-    tables.iter().map(|(_, table)| row_bytes(&table.rows)).sum()
+    tables.iter().map(|(_, table)| table.row_bytes()).sum()
 }
 
 /// Cuts tables into those of one file each, in their order.
 pub(super) fn parts(tables: StateTables) -> VecDeque<StateTables> {
     let (mut parts, mut part, mut part_bytes) = (VecDeque::new(), Vec::new(), 0);
     for (operator, table) in tables {
-        let (rows, bytes) = (table.rows.num_rows(), row_bytes(&table.rows));
+        let (rows, bytes) = (table.rows.num_rows(), table.row_bytes());
         let pieces = bytes.div_ceil(PART_BYTES).clamp(1, rows.max(1));
         for piece in 0..pieces {
             part.push((operator, table.slice(piece * rows / pieces..(piece + 1) * rows / pieces)));

@@ -27,7 +27,7 @@ pub(super) async fn report(
     gathered: Gathered,
 ) -> Result<SnapshotReport> {
     let Gathered { tables, splits, committables, holds, held_bytes, counts, alignment } = gathered;
-    // One part at a time is there twice more: in the order of its key groups, and as a file.
+    // One part at a time is there twice more: block by block with narrow numbers, and as a file.
     let encoded_bytes = 2 * bytes_of(&tables).min(PART_BYTES);
     let _encoded = holds.first().map(|hold| hold.beside(encoded_bytes)).transpose()?;
     let prefix = prefix_of(attempt, &shared.config.id, epoch);

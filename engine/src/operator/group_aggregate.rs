@@ -10,13 +10,13 @@ use super::aggregate::{Aggregate, Arguments, conform};
 use super::group_changes::{Changes, EmittedResults};
 use super::group_columns::{Column, Members, column, integers, pick, update_filtered};
 use super::group_status::Groups;
-use super::partial_groups::part;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
+use crate::state::narrow::NarrowColumns;
 use crate::state::{Counts, PIECE_BYTES, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -271,17 +271,17 @@ impl GroupAggregate {
     }
 
     fn write_groups(&mut self, ids: &[u32], writer: &mut StateWriter) -> Result<()> {
-        let rows = pick(&self.groups.rows, ids);
         let emitted = ids.iter().map(|id| self.groups.emitted[*id as usize]);
         let emitted = BooleanArray::from(emitted.collect::<Vec<_>>());
-        let mut columns: Vec<ArrayRef> = vec![Arc::new(rows), Arc::new(emitted)];
+        let mut columns = NarrowColumns::default();
+        columns.extend([Arc::new(pick(&self.groups.rows, ids)) as _, Arc::new(emitted) as _]);
         columns.extend(self.table.keys(ids)?);
         for column in &mut self.columns {
             columns.extend(column.state(ids)?);
         }
         columns.extend(self.members.iter().flat_map(|members| members.state(ids)));
         let key_groups = self.table.key_groups(ids, self.key_group_count);
-        self.table.save(ids, part(columns, ids.len())?, key_groups, writer)
+        self.table.save(ids, columns.finish(ids.len())?, key_groups, writer)
     }
 
     fn restore_groups(&mut self, rows: &RecordBatch) -> Result<()> {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use arrow::array::BooleanArray;
 use arrow::compute::concat_batches;
 
 use super::slots::{SlotSet, numbers};
 use super::{StateKind, StateTable};
 use crate::held::row_bytes;
-use crate::{Error, OperatorId, Result, views};
+use crate::{Error, OperatorId, Result};
 
 /// Tables are put together until they take so many bytes.
 const GATHERED_BYTES: usize = 1 << 20;
@@ -62,17 +61,8 @@ impl Merger {
 
 fn without(table: StateTable, void: &SlotSet) -> Result<StateTable> {
     let slots = numbers(table.rows.columns().last())?;
-    let stands: BooleanArray = slots.iter().map(|slot| Some(!void.contains(*slot))).collect();
-    if stands.true_count() == slots.len() {
-        return Ok(table);
-    }
-    let rows = arrow::compute::filter_record_batch(&table.rows, &stands)
-        .map_err(|error| Error::compute("apply tombstones", error))?;
-    let key_groups = table.key_groups.map(|groups| {
-        let groups = groups.into_iter().zip(stands.values());
-        groups.filter_map(|(group, stands)| stands.then_some(group)).collect()
-    });
-    Ok(StateTable { rows: views::compact(&rows), key_groups, ..table })
+    let stands = slots.iter().map(|slot| !void.contains(*slot)).collect();
+    table.filter(stands)
 }
 
 /// Puts small pieces of one table together, each of which would be a block of a file. No tombstones are among them.

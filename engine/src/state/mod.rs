@@ -13,6 +13,7 @@ pub(crate) mod group_table;
 pub(crate) mod keyed_table;
 pub(crate) mod lists;
 mod merge;
+pub(crate) mod narrow;
 pub(crate) mod pages;
 pub(crate) mod parted_table;
 pub(crate) mod ranked;
@@ -25,13 +26,15 @@ use std::ops::{AddAssign, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, RecordBatch, UInt64Array};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt64Array};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::filter_record_batch;
 use arrow::datatypes::{Field, Schema};
 
 use crate::connector::SplitState;
-use crate::held::own_bytes;
+use crate::held::{own_bytes, row_bytes};
 use crate::memory::Hold;
-use crate::{OperatorId, Result};
+use crate::{OperatorId, Result, views};
 pub use merge::{Merger, StateTables, gather};
 use slots::SlotSet;
 
@@ -44,13 +47,19 @@ pub struct StateTable {
     pub version: u16,
     /// Whether the rows are all there is or changes since the snapshot before.
     pub kind: StateKind,
-    /// The rows.
+    /// The rows. Their numbers may be narrowed until a reader or a file gives them back.
     pub rows: RecordBatch,
     /// The key group of each row; `None` for a list.
     pub key_groups: Option<Vec<u16>>,
 }
 
 impl StateTable {
+    /// Returns what its rows take once they are read back, in bytes.
+    #[must_use]
+    pub fn row_bytes(&self) -> usize {
+        row_bytes(&self.rows) + self.rows.num_rows() * narrow::saved_bytes(self.rows.schema_ref())
+    }
+
     /// Returns some of its rows.
     #[must_use]
     pub fn slice(&self, rows: Range<usize>) -> Self {
@@ -60,6 +69,25 @@ impl StateTable {
             key_groups: self.key_groups.as_ref().map(|groups| groups[rows].to_vec()),
             ..*self
         }
+    }
+
+    /// Keeps the rows of some key groups, and all of a list.
+    fn of_key_groups(self, is_wanted: impl Fn(u16) -> bool) -> Result<Self> {
+        let Some(groups) = &self.key_groups else { return Ok(self) };
+        let wanted = groups.iter().map(|group| is_wanted(*group)).collect();
+        self.filter(wanted)
+    }
+
+    /// Keeps the rows whose bits are set, and nothing of the others.
+    fn filter(self, stays: BooleanBuffer) -> Result<Self> {
+        if stays.count_set_bits() == stays.len() {
+            return Ok(self);
+        }
+        let key_groups =
+            self.key_groups.map(|groups| stays.set_indices().map(|row| groups[row]).collect());
+        let rows = filter_record_batch(&self.rows, &BooleanArray::new(stays, None))
+            .map_err(|error| crate::Error::compute("select rows of state", error))?;
+        Ok(Self { rows: views::compact(&rows), key_groups, ..self })
     }
 }
 
@@ -308,20 +336,12 @@ impl StateReader {
                 slots::numbers(table.rows.columns().last())?;
                 table.rows.remove_column(table.rows.num_columns() - 1);
             }
-            let rows = match &table.key_groups {
-                None => table.rows.clone(),
-                Some(groups) => self.own_rows(&table.rows, groups)?,
-            };
+            let rows = table.of_key_groups(|group| self.key_groups.contains(&group))?.rows;
             if rows.num_rows() > 0 {
-                found.push(rows);
+                let rows = narrow::widen(&rows);
+                found.push(rows.map_err(|error| crate::Error::compute("widen state", error))?);
             }
         }
         Ok(found)
-    }
-
-    fn own_rows(&self, rows: &RecordBatch, groups: &[u16]) -> Result<RecordBatch> {
-        let mask = groups.iter().map(|group| Some(self.key_groups.contains(group))).collect();
-        arrow::compute::filter_record_batch(rows, &mask)
-            .map_err(|error| crate::Error::compute("select a subtask's key groups", error))
     }
 }

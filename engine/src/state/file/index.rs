@@ -12,7 +12,7 @@ pub(super) struct Entry {
     pub(super) table: String,
     pub(super) version: u16,
     pub(super) kind: StateKind,
-    /// The key groups in the order of the rows, with their numbers of rows; `None` for a list.
+    /// The key groups, rising, with their numbers of rows; `None` for a list.
     pub(super) groups: Option<Vec<(u16, u32)>>,
     /// From the end of the index.
     pub(super) offset: u64,

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::UInt16Type;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::index::{self, Entry};
-use super::narrow::widen;
-use super::{HEADER_BYTES, block};
+use super::{HEADER_BYTES, KEY_GROUP, block};
 use crate::state::StateTable;
 use crate::{Error, OperatorId, Result};
 
@@ -35,16 +36,20 @@ impl Selection {
         self.operators.entry(operator).or_default().push(groups);
     }
 
+    fn wants_group(&self, operator: OperatorId, group: u16) -> bool {
+        let wanted = self.operators.get(&operator);
+        wanted.map_or(self.is_all, |wanted| wanted.iter().any(|range| range.contains(&group)))
+    }
+
     fn wants(&self, entry: &Entry) -> bool {
-        let Some(wanted) = self.operators.get(&entry.operator) else { return self.is_all };
-        entry.groups.as_ref().is_none_or(|groups| {
-            groups.iter().any(|(group, _)| wanted.iter().any(|range| range.contains(group)))
-        })
+        match &entry.groups {
+            Some(all) => all.iter().any(|(group, _)| self.wants_group(entry.operator, *group)),
+            None => self.is_all || self.operators.contains_key(&entry.operator),
+        }
     }
 }
 
-/// Reads the wanted tables of a file that is in memory. Keyed tables may come with rows of other
-/// key groups, and in several pieces.
+/// Reads the wanted rows of a file that is in memory. Tables may come in several pieces.
 ///
 /// # Errors
 /// `Restore` where the file is damaged or of another version; `what` names it.
@@ -62,12 +67,12 @@ pub fn decode(
         let end = entry.offset.checked_add(entry.length).filter(|end| *end <= blocks.len() as u64);
         let end = end.ok_or_else(|| "it ends within its blocks".to_owned())?;
         let block = blocks.slice(entry.offset as usize..end as usize);
-        decode_table(entry, &block)
+        decode_table(entry, &block, selection)
     };
     wanted.map(|entry| table(entry).map_err(refused)).collect()
 }
 
-/// Reads the wanted tables of a file of `size` bytes in a store, without fetching the others.
+/// Reads the wanted rows of a file of `size` bytes in a store, without fetching blocks that have none.
 ///
 /// # Errors
 /// `Storage` where the store fails; `Restore` where the file is damaged or of another version.
@@ -101,23 +106,36 @@ pub async fn read(
     }
     let blocks = store.get_ranges(path, &ranges).await.map_err(failed)?;
     let tables = wanted.into_iter().zip(&blocks);
-    tables.map(|(entry, block)| decode_table(entry, block).map_err(refused)).collect()
+    tables.map(|(entry, block)| decode_table(entry, block, selection).map_err(refused)).collect()
 }
 
-fn decode_table(entry: Entry, block: &[u8]) -> Result<(OperatorId, StateTable), String> {
-    if block.len() as u64 != entry.length || crc32c::crc32c(block) != entry.checksum {
-        return Err(format!("a block of table {} is damaged", entry.table));
+fn decode_table(
+    entry: Entry,
+    block: &[u8],
+    selection: &Selection,
+) -> Result<(OperatorId, StateTable), String> {
+    let Entry { operator, table: name, version, kind, groups, length, checksum, .. } = entry;
+    let broken = |how: String| format!("a block of table {name} {how}");
+    if block.len() as u64 != length || crc32c::crc32c(block) != checksum {
+        return Err(broken("is damaged".into()));
     }
-    let rows = block::decode(block)
-        .and_then(|rows| widen(&rows))
-        .map_err(|error| format!("a block of table {} is unreadable: {error}", entry.table))?;
-    let key_groups: Option<Vec<u16>> = entry.groups.map(|groups| {
-        let each = |(group, rows): (u16, u32)| std::iter::repeat_n(group, rows as usize);
-        groups.into_iter().flat_map(each).collect()
-    });
+    let mut rows =
+        block::decode(block).map_err(|error| broken(format!("is unreadable: {error}")))?;
+    let key_groups = groups.map(|counts| take_key_groups(&mut rows, &counts));
     if key_groups.as_ref().is_some_and(|groups| groups.len() != rows.num_rows()) {
-        return Err(format!("a block of table {} has other rows than its index says", entry.table));
+        return Err(broken("has other rows than its index says".into()));
     }
-    let (name, version, kind) = (entry.table, entry.version, entry.kind);
-    Ok((entry.operator, StateTable { name, version, kind, rows, key_groups }))
+    let table = StateTable { name, version, kind, rows, key_groups };
+    let wanted = table.of_key_groups(|group| selection.wants_group(operator, group));
+    Ok((operator, wanted.map_err(|error| error.to_string())?))
+}
+
+/// Returns the key group of each row of a block: they are its last column, or else as the index counts them.
+fn take_key_groups(rows: &mut RecordBatch, counts: &[(u16, u32)]) -> Vec<u16> {
+    if rows.schema_ref().fields().last().is_some_and(|field| field.name() == KEY_GROUP) {
+        let groups = rows.remove_column(rows.num_columns() - 1);
+        let groups = groups.as_primitive_opt::<UInt16Type>();
+        return groups.map_or_else(Vec::new, |groups| groups.values().to_vec());
+    }
+    counts.iter().flat_map(|(group, rows)| std::iter::repeat_n(*group, *rows as usize)).collect()
 }

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, DictionaryArray, Int64Array, ListBuilder, RecordBatch,
-    StringViewArray, StringViewBuilder,
+    Array, ArrayRef, AsArray, DictionaryArray, Float32Array, Float64Array, Int64Array, ListBuilder,
+    RecordBatch, StringViewArray, StringViewBuilder,
 };
 use arrow::datatypes::{Int32Type, Int64Type};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use object_store::path::Path;
 
 use super::{Selection, decode, read};
 use crate::OperatorId;
-use crate::held::row_bytes;
+use crate::held::{held_bytes, row_bytes};
 use crate::state::{StateKind, StateTable};
 
 fn rows(values: impl Iterator<Item = i64> + Clone) -> RecordBatch {
@@ -71,7 +71,7 @@ fn values(table: &StateTable) -> Vec<i64> {
 }
 
 #[test]
-fn tables_come_back_ordered_by_key_group() {
+fn rows_come_back_in_their_order_with_their_key_groups() {
     let file = encode([(KEYED, &keyed(1000)), (LISTED, &list())]).unwrap();
     let tables = decode("a file", &file, &everything()).unwrap();
     let [(KEYED, groups), (LISTED, firing)] = tables.as_slice() else { panic!("{tables:?}") };
@@ -79,34 +79,44 @@ fn tables_come_back_ordered_by_key_group() {
         (groups.name.as_str(), groups.version, groups.kind),
         ("groups", 3, StateKind::Delta { subtask: 2 })
     );
-    assert_eq!(groups.rows.schema(), keyed(1).rows.schema());
-    let key_groups = groups.key_groups.clone().unwrap();
-    assert!(key_groups.is_sorted());
-    let expected: Vec<u16> = values(groups).iter().map(|value| (value % 256) as u16).collect();
-    assert_eq!(key_groups, expected);
-    let mut sorted = values(groups);
-    sorted.sort_unstable();
-    assert_eq!(sorted, (0..1000).collect::<Vec<_>>());
+    assert_eq!((&groups.rows, &groups.key_groups), (&keyed(1000).rows, &keyed(1000).key_groups));
     assert_eq!((firing.kind, firing.key_groups.as_ref()), (StateKind::Full, None));
     assert_eq!(firing.rows, list().rows);
 }
 
 #[tokio::test]
-async fn only_the_blocks_of_wanted_key_groups_are_read() {
+async fn only_the_rows_of_wanted_key_groups_are_read() {
     let table = keyed(300_000);
-    let file = encode([(KEYED, &table), (LISTED, &list())]).unwrap();
+    let of_another_subtask = StateTable { key_groups: Some(vec![7; 10]), ..keyed(10) };
+    let file = encode([(KEYED, &table), (LISTED, &list()), (KEYED, &of_another_subtask)]).unwrap();
     let (store, path) = (InMemory::new(), Path::from("jobs/flights/state/1"));
     let size = file.len() as u64;
     store.put(&path, file.into()).await.unwrap();
     let mut selection = Selection::default();
     selection.add(KEYED, 250..256);
     let tables = read(&store, &path, size, &selection).await.unwrap();
-    assert_eq!(tables.len(), 1, "of five blocks the last one has key groups 250 and up");
-    let table = &tables[0].1;
-    let last = values(table).into_iter().filter(|value| value % 256 >= 250).count();
-    assert_eq!(last, (0..300_000).filter(|value| value % 256 >= 250).count());
+    assert_eq!(tables.len(), 5, "the blocks of the first table");
+    let found: Vec<i64> = tables.iter().flat_map(|(_, table)| values(table)).collect();
+    assert_eq!(found, (0..300_000).filter(|value| value % 256 >= 250).collect::<Vec<_>>());
+    let held: usize = tables.iter().map(|(_, table)| held_bytes(&table.rows)).sum();
+    assert!(held < row_bytes(&table.rows) / 10, "{held} bytes are held");
     let all = read(&store, &path, size, &everything()).await.unwrap();
-    assert_eq!(all.iter().map(|(_, table)| table.rows.num_rows()).sum::<usize>(), 300_002);
+    assert_eq!(all.iter().map(|(_, table)| table.rows.num_rows()).sum::<usize>(), 300_012);
+}
+
+#[test]
+fn columns_are_compressed_only_where_that_halves_them() {
+    let noise = (1..=10_000_u64).map(|row| (row as f64).sqrt());
+    let columns: [(&str, ArrayRef); 2] = [
+        ("noise", Arc::new(Float64Array::from_iter_values(noise))),
+        ("calm", Arc::new(Float32Array::from_value(0.5, 10_000))),
+    ];
+    let table = StateTable { rows: RecordBatch::try_from_iter(columns).unwrap(), ..list() };
+    let file = encode([(LISTED, &table)]).unwrap();
+    let noise = table.rows.column(0).to_data().buffers()[0].clone();
+    assert!(memchr::memmem::find(&file, &noise).is_some());
+    assert!(file.len() < 85_000, "{} bytes", file.len());
+    assert_eq!(decode("a file", &file, &everything()).unwrap()[0].1.rows, table.rows);
 }
 
 #[test]
@@ -123,12 +133,13 @@ fn rows_of_long_lists_have_blocks_of_their_own_and_are_written_once() {
     let rows = RecordBatch::try_from_iter([("all", Arc::new(lists.finish()) as ArrayRef)]).unwrap();
     let bytes = row_bytes(&rows);
     for key_groups in [vec![1, 2, 3, 4], vec![4, 3, 2, 1]] {
-        let table = StateTable { rows: rows.clone(), key_groups: Some(key_groups), ..keyed(0) };
+        let table =
+            StateTable { rows: rows.clone(), key_groups: Some(key_groups.clone()), ..keyed(0) };
         let file = encode([(KEYED, &table)]).unwrap();
         assert!(file.len() < bytes, "{} bytes of {bytes}", file.len());
         let tables = decode("a file", &file, &everything()).unwrap();
-        let found = tables.iter().map(|(_, table)| table.key_groups.clone().unwrap());
-        assert_eq!(found.collect::<Vec<_>>(), [[1], [2], [3], [4]]);
+        let found = tables.iter().map(|(_, table)| table.key_groups.as_deref().unwrap());
+        assert!(found.eq(key_groups.chunks(1)));
         let lengths =
             tables.iter().map(|(_, table)| table.rows.column(0).as_list::<i32>().value(0).len());
         assert_eq!(lengths.sum::<usize>(), 160_000);

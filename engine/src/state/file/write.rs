@@ -1,14 +1,14 @@
 //! Writes state files.
 
-use arrow::array::{RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use std::sync::Arc;
+
+use arrow::array::UInt16Array;
 use bytes::Bytes;
 
-use super::block;
 use super::index::{self, Entry};
-use super::narrow::narrow;
+use super::{KEY_GROUP, block};
 use crate::held::row_bytes;
-use crate::state::StateTable;
+use crate::state::{StateTable, with_column};
 use crate::{Error, OperatorId, Result};
 
 /// Rows of a block at most.
@@ -45,29 +45,28 @@ fn write_table(
     if u16::try_from(table.name.len()).is_err() {
         return Err(Error::Internal(format!("a state table's name of {} bytes", table.name.len())));
     }
-    let order = order(table)?;
-    let groups = table.key_groups.as_ref();
-    let failed = |error| Error::compute("encode state", error);
-    // Before they are put in order, for which narrow numbers are gathered from the processor's cache.
-    let (all, num_rows) = (narrow(&table.rows).map_err(failed)?, table.rows.num_rows());
+    let num_rows = table.rows.num_rows();
+    if let Some(groups) = table.key_groups.as_ref().filter(|groups| groups.len() != num_rows) {
+        let (groups, name) = (groups.len(), &table.name);
+        let message = format!("{groups} key groups for {num_rows} rows of state table {name}");
+        return Err(Error::Internal(message));
+    }
     // As if all rows were alike.
-    let row_bytes = (row_bytes(&all) / num_rows.max(1)).max(1);
+    let row_bytes = (row_bytes(&table.rows) / num_rows.max(1)).max(1);
     let block_rows = (BLOCK_BYTES / row_bytes).clamp(1, BLOCK_ROWS);
     for start in (0..num_rows).step_by(block_rows) {
-        let places = start..num_rows.min(start + block_rows);
-        let rows = match &order {
-            None => all.slice(start, places.len()),
-            // Block by block, so that there is no second copy of the whole.
-            Some(order) => take_rows(&all, &order[places.clone()])?,
-        };
-        let row = |place: usize| order.as_ref().map_or(place, |order| order[place] as usize);
-        let groups = groups.map(|groups| runs(places.map(|place| groups[row(place)])));
-        let block = block::encode(&rows).map_err(failed)?;
+        let StateTable { name, version, kind, mut rows, key_groups } =
+            table.slice(start..num_rows.min(start + block_rows));
+        let groups = key_groups.as_deref().map(counts);
+        if let Some(unordered) = key_groups.filter(|groups| !groups.is_sorted()) {
+            rows = with_column(rows, KEY_GROUP, Arc::new(UInt16Array::from(unordered)))?;
+        }
+        let block = block::encode(&rows).map_err(|error| Error::compute("encode state", error))?;
         entries.push(Entry {
             operator,
-            table: table.name.clone(),
-            version: table.version,
-            kind: table.kind,
+            table: name,
+            version,
+            kind,
             groups,
             offset: blocks.iter().map(Bytes::len).sum::<usize>() as u64,
             length: block.len() as u64,
@@ -78,50 +77,11 @@ fn write_table(
     Ok(())
 }
 
-/// Returns the order of rows by their key groups, `None` where they are in it.
-fn order(table: &StateTable) -> Result<Option<Vec<u32>>> {
-    let Some(groups) = &table.key_groups else { return Ok(None) };
-    if groups.len() != table.rows.num_rows() {
-        return Err(Error::Internal(format!(
-            "{} key groups for {} rows of state table {}",
-            groups.len(),
-            table.rows.num_rows(),
-            table.name
-        )));
-    }
-    if groups.is_sorted() {
-        return Ok(None);
-    }
-    // A counting sort.
-    let mut places = vec![0; groups.iter().max().map_or(0, |last| usize::from(*last) + 1)];
+/// Returns the key groups that occur, rising, each with how often.
+fn counts(groups: &[u16]) -> Vec<(u16, u32)> {
+    let mut counts = vec![0; groups.iter().max().map_or(0, |last| usize::from(*last) + 1)];
     for group in groups {
-        places[usize::from(*group)] += 1;
+        counts[usize::from(*group)] += 1;
     }
-    let mut next = 0;
-    for place in &mut places {
-        next += std::mem::replace(place, next);
-    }
-    let mut order = vec![0; groups.len()];
-    for (row, group) in (0..).zip(groups) {
-        let place = &mut places[usize::from(*group)];
-        order[*place] = row;
-        *place += 1;
-    }
-    Ok(Some(order))
-}
-
-fn take_rows(rows: &RecordBatch, places: &[u32]) -> Result<RecordBatch> {
-    take_record_batch(rows, &UInt32Array::from(places.to_vec()))
-        .map_err(|error| Error::compute("order state by key group", error))
-}
-
-fn runs(groups: impl Iterator<Item = u16>) -> Vec<(u16, u32)> {
-    let mut runs: Vec<(u16, u32)> = Vec::new();
-    for group in groups {
-        match runs.last_mut() {
-            Some((last, count)) if *last == group => *count += 1,
-            _ => runs.push((group, 1)),
-        }
-    }
-    runs
+    (0..=u16::MAX).zip(counts).filter(|(_, count)| *count > 0).collect()
 }

@@ -13,10 +13,12 @@ use arrow::array::{
 };
 use arrow::buffer::Buffer;
 use arrow::compute::cast;
-use arrow::datatypes::{ArrowNativeType, DataType, Field, UInt8Type, UInt16Type, UInt32Type};
+use arrow::datatypes::{
+    ArrowNativeType, DataType, Field, Schema, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
+};
 use arrow::error::ArrowError;
 
-use super::block::map_columns;
+use crate::batch::record_batch;
 
 type Result<T> = std::result::Result<T, ArrowError>;
 
@@ -33,22 +35,52 @@ pub(super) fn is_narrowed(field: &Field) -> bool {
 
 /// Puts distances in the place of the columns that have short ones.
 pub(super) fn narrow(rows: &RecordBatch) -> Result<RecordBatch> {
-    map_columns(rows, |field, column| {
-        let (kind, name) = (field.data_type(), field.data_type().to_string());
-        // The parts of an interval are aligned as narrower integers.
-        let is_number =
-            !matches!(kind, DataType::Interval(_)) && name.parse().ok().as_ref() == Some(kind);
-        let found = match kind.primitive_width().filter(|_| is_number && column.len() >= ROWS_MIN) {
-            Some(8) => distances::<i64>(column),
-            Some(16) => distances::<i128>(column),
-            _ => None,
-        };
-        Ok(found.map(|(least, distances)| {
-            let mut field = field.clone().with_data_type(distances.data_type().clone());
-            field.metadata_mut().extend([(TYPE.to_owned(), name), (LEAST.to_owned(), least)]);
-            (field, distances)
-        }))
-    })
+    map_columns(rows, |field, column| Ok(narrow_column(field, column)))
+}
+
+fn narrow_column(field: &Field, column: &ArrayRef) -> Option<(Field, ArrayRef)> {
+    let kind = field.data_type();
+    // The parts of an interval are aligned as narrower integers.
+    if column.len() < ROWS_MIN || is_narrowed(field) || matches!(kind, DataType::Interval(_)) {
+        return None;
+    }
+    let name = Some(kind.to_string()).filter(|name| name.parse().ok().as_ref() == Some(kind))?;
+    let (least, distances) = match kind.primitive_width()? {
+        8 => distances::<i64>(column),
+        16 => distances::<i128>(column),
+        _ => None,
+    }?;
+    let mut field = field.clone().with_data_type(distances.data_type().clone());
+    field.metadata_mut().extend([(TYPE.to_owned(), name), (LEAST.to_owned(), least)]);
+    Some((field, distances))
+}
+
+/// Columns of a snapshot, each narrowed as soon as it is copied. So the next copy finds that memory free and in the
+/// processor's cache, where new memory costs a page fault for every 512 numbers.
+#[derive(Debug, Default)]
+pub(crate) struct NarrowColumns(Vec<(Field, ArrayRef)>);
+
+impl NarrowColumns {
+    pub(crate) fn extend(&mut self, columns: impl IntoIterator<Item = ArrayRef>) {
+        for column in columns {
+            let field = Field::new(format!("c{}", self.0.len()), column.data_type().clone(), true);
+            self.0.push(narrow_column(&field, &column).unwrap_or((field, column)));
+        }
+    }
+
+    /// Returns them as so many rows, which a [`StateReader`](super::StateReader) gives back as wide as they were.
+    pub(crate) fn finish(self, rows: usize) -> crate::Result<RecordBatch> {
+        let (fields, columns): (Vec<_>, _) = self.0.into_iter().unzip();
+        record_batch(Arc::new(Schema::new(fields)), columns, rows)
+            .map_err(|error| crate::Error::compute("put states together", error))
+    }
+}
+
+/// Returns by how many bytes a row grows at least when it is widened.
+pub(super) fn saved_bytes(schema: &Schema) -> usize {
+    let narrowed = schema.fields().iter().filter(|field| is_narrowed(field));
+    let widths = narrowed.filter_map(|field| field.data_type().primitive_width());
+    widths.map(|width| size_of::<u64>().saturating_sub(width)).sum()
 }
 
 /// Undoes [`narrow`].
@@ -69,7 +101,21 @@ pub(super) fn widen(rows: &RecordBatch) -> Result<RecordBatch> {
     })
 }
 
-/// Returns the least of a column's values, taken as integers, and their distances from it, if these have 32 bits.
+/// Replaces the columns for which `other` has one.
+pub(super) fn map_columns(
+    rows: &RecordBatch,
+    mut other: impl FnMut(&Field, &ArrayRef) -> Result<Option<(Field, ArrayRef)>>,
+) -> Result<RecordBatch> {
+    let (mut fields, mut columns) = (rows.schema_ref().fields().to_vec(), rows.columns().to_vec());
+    for (field, column) in fields.iter_mut().zip(&mut columns) {
+        if let Some(other) = other(field, column)? {
+            (*field, *column) = (Arc::new(other.0), other.1);
+        }
+    }
+    record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())
+}
+
+/// Returns the least of a column's values, taken as integers, and their distances from it, if these are narrower.
 fn distances<T: ArrowNativeTypeOp + Ord + Display>(
     column: &ArrayRef,
 ) -> Option<(String, ArrayRef)> {
@@ -85,17 +131,19 @@ fn distances<T: ArrowNativeTypeOp + Ord + Display>(
     let values = &data.buffer::<T>(0)[..data.len()];
     let bounds = |(least, most): (T, T), value: &T| (least.min(*value), most.max(*value));
     let (least, most) = values.iter().fold((*values.first()?, values[0]), bounds);
-    let distances = match u32::try_from(most.sub_checked(least).ok()?.to_usize()?).ok()? {
+    let distances = match most.sub_checked(least).ok()?.to_usize()? {
         ..=0xff => of_width::<T, UInt8Type>(&data, least),
         0x100..=0xffff => of_width::<T, UInt16Type>(&data, least),
-        _ => of_width::<T, UInt32Type>(&data, least),
+        0x1_0000..=0xffff_ffff => of_width::<T, UInt32Type>(&data, least),
+        _ if size_of::<T>() > size_of::<u64>() => of_width::<T, UInt64Type>(&data, least),
+        _ => return None,
     };
     Some((least.to_string(), distances))
 }
 
 fn values<T: ArrowNativeTypeOp>(least: T, distances: &ArrayRef) -> Result<Buffer> {
-    let distances = cast(distances, &DataType::UInt32)?;
-    let distances = distances.as_primitive::<UInt32Type>().values().iter();
+    let distances = cast(distances, &DataType::UInt64)?;
+    let distances = distances.as_primitive::<UInt64Type>().values().iter();
     Ok(Buffer::from_vec(
         distances.map(|it| least.add_wrapping(T::usize_as(*it as usize))).collect(),
     ))
@@ -111,8 +159,8 @@ mod tests {
     use arrow::array::{Decimal128Array, Float64Array, Int64Array, TimestampMicrosecondArray};
     use proptest::prelude::*;
 
-    use super::super::block::{decode, encode};
     use super::*;
+    use crate::held::row_bytes;
 
     proptest! {
         #[test]
@@ -133,8 +181,9 @@ mod tests {
             ];
             let rows = RecordBatch::try_from_iter(columns.map(|column| ("c", column))).unwrap();
             let rows = rows.slice(3, distances.len() - 3);
-            let block = encode(&narrow(&rows).unwrap()).unwrap();
-            prop_assert_eq!(widen(&decode(&block).unwrap()).unwrap(), rows);
+            let narrowed = narrow(&rows).unwrap();
+            prop_assert_eq!(&narrow(&narrowed).unwrap(), &narrowed);
+            prop_assert_eq!(widen(&narrowed).unwrap(), rows);
         }
     }
 
@@ -142,8 +191,9 @@ mod tests {
     fn numbers_that_lie_close_together_take_a_byte_each() {
         let values = (0..10_000_i64).map(|row| (1 << 40) + row * row % 251);
         let column: ArrayRef = Arc::new(Int64Array::from_iter_values(values));
-        let rows = RecordBatch::try_from_iter([("c", column)]).unwrap();
-        let block = encode(&narrow(&rows).unwrap()).unwrap();
-        assert!(block.len() < 13_000, "{} bytes", block.len());
+        let mut columns = NarrowColumns::default();
+        columns.extend([column]);
+        let rows = columns.finish(10_000).unwrap();
+        assert_eq!((row_bytes(&rows), saved_bytes(rows.schema_ref())), (10_000, 7));
     }
 }
