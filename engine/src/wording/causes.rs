@@ -35,7 +35,7 @@ pub(super) const KNOWN: &[(&str, Ours<String>)] = &[
     (
         "`retract_batch` is not implemented: {}(",
         Words(
-            "{0u} over a frame whose start moves is supported in streaming mode only, in the order of a time",
+            "{0u} over a frame whose start moves is supported only in streaming mode and in the order of a time attribute",
         ),
     ),
     ("Array overflow on {}", Made(|of| Some(overflow(&of[0].to_uppercase())))),

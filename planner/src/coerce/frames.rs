@@ -26,8 +26,11 @@ use rainstorm_engine::wording::type_sql;
 use super::agree::digits;
 use super::check::span_of;
 use super::equal::Equality;
-use crate::error::{SqlError, SqlErrorCode, fail};
+use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::stream::unaliased;
+
+/// Further than dates of four digits are apart, and not so far that an end leaves the calendar.
+const MONTHS_MAX: i32 = 12 * 100_000;
 
 /// Rewrites the calls of a node of window functions, in a plan whose types are not coerced yet.
 ///
@@ -128,15 +131,28 @@ fn of_reach(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> 
     let [sort] = params.order_by.as_mut_slice() else {
         return internal_err!("a RANGE with distances has {} keys", params.order_by.len());
     };
-    let read = distances(&mut params.window_frame).map(|value| Distance::of(value));
+    let frame = &mut params.window_frame;
+    let read = distances(frame).map(|(value, _)| Distance::of(value));
     let read = read.collect::<Result<Vec<_>>>()?;
     let reach = Reach::of(&sort.expr, schema, read.iter().any(Distance::has_months))?;
-    for (value, distance) in distances(&mut params.window_frame).zip(&read) {
-        *value = reach.distance(distance, &sort.expr)?;
+    for ((value, rounding), distance) in distances(frame).zip(&read) {
+        *value = reach.distance(distance, rounding, &sort.expr)?;
     }
-    if let Reach::Calendar(..) = reach {
-        // An end that leaves the type reaches as far as the partition, which then has no NULL.
-        params.partition_by.push(sort.expr.clone().is_null());
+    let refused = |message: &str, help: &str| {
+        Err(fail(unsupported(span_of(&sort.expr), message).with_help(help)))
+    };
+    if is_reversed(frame) {
+        let message = "a RANGE between whose ends no value can lie is not supported";
+        return refused(message, "let it begin before it ends, at distances that the type has");
+    }
+    // An end that leaves the type reaches as far as the partition, which should then have no NULL.
+    if let Reach::Calendar(_, unit) = reach {
+        if !frame.start_bound.is_unbounded() && !frame.end_bound.is_unbounded() {
+            params.partition_by.push(sort.expr.clone().is_null());
+        } else if unit == 1 {
+            let message = "a RANGE over TIMESTAMP(9) with months and UNBOUNDED is not supported";
+            return refused(message, "order by a TIMESTAMP(6)");
+        }
     }
     sort.expr = reach.key(std::mem::take(&mut sort.expr));
     Ok(())
@@ -147,13 +163,45 @@ fn in_groups(frame: &WindowFrame) -> WindowFrame {
     WindowFrame::new_bounds(WindowFrameUnits::Groups, start, end)
 }
 
-fn distances(frame: &mut WindowFrame) -> impl Iterator<Item = &mut ScalarValue> {
-    [&mut frame.start_bound, &mut frame.end_bound].into_iter().filter_map(|bound| match bound {
-        WindowFrameBound::Preceding(distance) | WindowFrameBound::Following(distance) => {
-            (!distance.is_null()).then_some(distance)
+/// How a distance becomes one that values can be apart: no value may enter the frame by it.
+#[derive(Clone, Copy, PartialEq)]
+enum Rounding {
+    /// Of a start before the row, or an end behind it.
+    Down,
+    /// Of an end before the row, or a start behind it.
+    Up,
+}
+
+impl Rounding {
+    fn divide(self, length: i128, unit: i64) -> i128 {
+        let unit = i128::from(unit);
+        length / unit + i128::from(self == Self::Up && length % unit != 0)
+    }
+}
+
+fn distances(frame: &mut WindowFrame) -> impl Iterator<Item = (&mut ScalarValue, Rounding)> {
+    let ends = [(&mut frame.start_bound, true), (&mut frame.end_bound, false)];
+    let distances = ends.into_iter().filter_map(|end| match end {
+        (WindowFrameBound::Preceding(it), true) | (WindowFrameBound::Following(it), false) => {
+            Some((it, Rounding::Down))
         }
-        WindowFrameBound::CurrentRow => None,
-    })
+        (WindowFrameBound::Preceding(it) | WindowFrameBound::Following(it), _) => {
+            Some((it, Rounding::Up))
+        }
+        (WindowFrameBound::CurrentRow, _) => None,
+    });
+    distances.filter(|(distance, _)| !distance.is_null())
+}
+
+/// Tells whether a frame ends before it starts.
+fn is_reversed(frame: &WindowFrame) -> bool {
+    match (&frame.start_bound, &frame.end_bound) {
+        (WindowFrameBound::Preceding(far), WindowFrameBound::Preceding(near))
+        | (WindowFrameBound::Following(near), WindowFrameBound::Following(far)) => {
+            !far.is_null() && far < near
+        }
+        _ => false,
+    }
 }
 
 /// How a RANGE with distances sorts.
@@ -212,25 +260,27 @@ impl Reach {
         }
     }
 
-    /// Returns a distance of the type that goes with the key. Distances are rounded down to what
-    /// values can be apart.
-    fn distance(&self, distance: &Distance, key: &Expr) -> Result<ScalarValue> {
+    /// Returns a distance of the type that goes with the key.
+    fn distance(&self, distance: &Distance, rounding: Rounding, key: &Expr) -> Result<ScalarValue> {
         let unlike = |kind: &str, needs: &str| {
             let message = format!("a RANGE over {kind} reaches {needs}");
             Err(fail(SqlError::at(SqlErrorCode::Type, span_of(key), message)))
         };
         Ok(match (self, distance) {
-            (Self::Exact(digits, scale), Distance::Number(text)) => exact(text, *digits, *scale),
+            (Self::Exact(digits, scale), Distance::Number(text)) => {
+                exact(text, *digits, *scale, rounding)
+            }
             (Self::Double, Distance::Number(text)) => {
                 let number: f64 = text.parse().unwrap_or(f64::MAX);
                 ScalarValue::Float64(Some(number.min(f64::MAX)))
             }
             (Self::Count(_, unit), Distance::Interval(interval)) => {
-                whole(interval_length(*interval) / i128::from(*unit))
+                whole(rounding.divide(interval_length(*interval), *unit))
             }
             (Self::Calendar(_, unit), Distance::Interval(interval)) => {
-                let nanoseconds = interval.nanoseconds - interval.nanoseconds % unit;
-                let interval = IntervalMonthDayNano { nanoseconds, ..*interval };
+                let nanoseconds = rounding.divide(interval.nanoseconds.into(), *unit) as i64 * unit;
+                let months = interval.months.min(MONTHS_MAX);
+                let interval = IntervalMonthDayNano { months, nanoseconds, ..*interval };
                 ScalarValue::IntervalMonthDayNano(Some(interval))
             }
             (Self::Length, Distance::Interval(interval)) => whole(interval_length(*interval)),
@@ -294,16 +344,18 @@ fn wide(digits: u8, scale: i8) -> DataType {
 }
 
 /// A distance between decimals. What is longer than all values are apart is cut to that.
-fn exact(text: &str, digits: u8, scale: i8) -> ScalarValue {
+fn exact(text: &str, digits: u8, scale: i8, rounding: Rounding) -> ScalarValue {
     let (before, after) = text.split_once('.').unwrap_or((text, ""));
     let scale_digits = usize::from(scale.unsigned_abs());
     let unscaled = format!("{before}{after:0<scale_digits$}");
-    let unscaled = unscaled[..before.len() + scale_digits].trim_start_matches('0');
+    let (unscaled, cut) = unscaled.split_at(before.len() + scale_digits);
+    let more = rounding == Rounding::Up && cut.contains(|digit| digit != '0');
+    let unscaled = unscaled.trim_start_matches('0');
     // Twice the largest value has one digit more.
     let apart = "2".to_owned() + &"0".repeat(usize::from(digits));
     let is_longer = (unscaled.len(), unscaled) > (apart.len(), apart.as_str());
     let unscaled = if is_longer { &apart } else { unscaled };
-    let distance = i256::from_string(unscaled).unwrap_or(i256::ZERO);
+    let distance = i256::from_string(unscaled).unwrap_or(i256::ZERO) + i256::from(i32::from(more));
     match (wide(digits, scale), distance.to_i128()) {
         (DataType::Decimal128(precision, scale), Some(distance)) => {
             ScalarValue::Decimal128(Some(distance), precision, scale)

@@ -45,7 +45,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ),
     (
         "SELECT BIT_AND(c) OVER (ORDER BY c ROWS 1 PRECEDING) FROM (VALUES (1)) AS t(c)",
-        "BIT_AND over a frame whose start moves is supported in streaming mode only, in the order of a time",
+        "BIT_AND over a frame whose start moves is supported only in streaming mode and in the order of a time attribute",
     ),
     ("SELECT MAKE_DATE(2024, 13, 1)", "there is no month '13'"),
     (

@@ -46,5 +46,6 @@ fn keeps(constant: &ScalarValue, to: &DataType) -> bool {
         return false;
     }
     let Ok(cast) = constant.cast_to(to) else { return false };
-    !is_number(&from) || cast.cast_to(&from).is_ok_and(|back| back == *constant)
+    // A text may say a time in many ways, and nothing is cast back to an array of no type.
+    from.is_string() || cast.cast_to(&from).map_or(!is_number(&from), |back| back == *constant)
 }
