@@ -228,11 +228,13 @@ fn agree_with_query(
 ) -> Result<bool> {
     let Ok(own) = value.get_type(schema) else { return Ok(false) };
     let types = [own, query.subquery.schema().field(0).data_type().clone()];
+    let mut agreed = compared_as(&types).unwrap_or_else(|| types.to_vec());
     // Other casts are DataFusion's, and refused where nothing can be compared.
-    let numbers = types.iter().all(DataType::is_integer);
-    let common = || comparison_coercion(&types[0], &types[1]).filter(|_| numbers);
-    let common = || common().map(|common| vec![common; 2]);
-    let Some(agreed) = compared_as(&types).or_else(common) else { return Ok(false) };
+    if agreed.iter().all(DataType::is_numeric)
+        && let Some(common) = comparison_coercion(&agreed[0], &agreed[1])
+    {
+        agreed = vec![common; 2];
+    }
     if agreed == types {
         return Ok(false);
     }

@@ -161,14 +161,15 @@ impl Equality {
         }
         self.as_operand(expr, schema)?;
         let inner = Arc::clone(&subquery.subquery);
-        let columns = inner.schema().columns().into_iter().map(|column| {
-            let name = column.name.clone();
-            let mut column = Expr::Column(column);
-            self.as_operand(&mut column, inner.schema())?;
-            Ok(column.alias(name))
-        });
-        let columns = columns.collect::<Result<Vec<_>>>()?;
-        let plan = LogicalPlanBuilder::from(Arc::clone(&inner)).project(columns)?;
+        let (qualifier, field) = inner.schema().qualified_field(0);
+        let mut column = Expr::from((qualifier, field));
+        if !self.as_operand(&mut column, inner.schema())? {
+            return Ok(true);
+        }
+        // Without a qualifier DataFusion takes it for a second column beside that of its join.
+        let plan = LogicalPlanBuilder::from(Arc::clone(&inner))
+            .project([column.alias(field.name())])?
+            .alias("compared values")?;
         *subquery = subquery.with_plan(Arc::new(plan.build()?));
         Ok(true)
     }
