@@ -70,7 +70,7 @@ impl Lowering<'_> {
             ports: vec![Port { from: input.nodes, distribution }],
             schema: schema_of(fields),
             changelog,
-            parallelism: self.tasks_for(&keys),
+            parallelism: self.tasks_for(keys),
             partitioned,
         });
         Ok(Relation { nodes: vec![node], columns, pending: None })
