@@ -28,8 +28,9 @@ const GROUP_COLUMNS: usize = 2;
 const DIRTY_MAX: usize = 65_536;
 /// What the groups may hold whose results are read at once, in bytes: these are copied several times.
 const READ_BYTES: usize = 4 << 20;
-/// Pieces that a state is written in at most: some aggregates look through all that they hold for
-/// each.
+/// What is copied while so many groups are saved fits the processor's cache, and is the same memory each time.
+const PIECE_GROUPS: usize = 16 << 10;
+/// Pieces that a state is written in at most where DISTINCT looks through all that it holds for each.
 const PIECES_MAX: usize = 32;
 
 /// Keeps a row per key up to date: changes are gathered, and a flush takes back the rows that
@@ -51,6 +52,8 @@ pub(super) struct GroupAggregate {
     table: KeyedTable,
     aggregates: Vec<Arc<Aggregate>>,
     columns: Vec<Box<dyn Column>>,
+    /// Groups that are saved at a time at most.
+    piece_groups_max: usize,
     groups: Groups,
     /// Where a row may be taken back after it has expired.
     members: Option<Members>,
@@ -100,6 +103,7 @@ impl GroupAggregate {
         let emits = spec.emit != Emit::Final;
         let ttl = context.ttl_of(spec.ttl).filter(|_| emits && !keys.is_empty());
         let is_retracted = spec.input == ChangelogMode::Retract && spec.weights.is_none();
+        let has_distinct = spec.aggregates.iter().any(|call| call.distinct);
         let mut operator = Self {
             keys: spec.keys.clone(),
             input: spec.input,
@@ -110,6 +114,7 @@ impl GroupAggregate {
             before: EmittedResults::new(columns.len()),
             aggregates,
             columns,
+            piece_groups_max: if has_distinct { usize::MAX } else { PIECE_GROUPS },
             groups: Groups::default(),
             members: (ttl.is_some() && is_retracted).then(Members::default),
             emit: spec.emit,
@@ -449,7 +454,7 @@ impl Operator for GroupAggregate {
         }
         let ids = self.table.take_changes(writer)?;
         let pieces = (self.memory_bytes() / PIECE_BYTES).clamp(1, PIECES_MAX);
-        let piece_groups = self.table.id_bound().div_ceil(pieces).max(1);
+        let piece_groups = self.table.id_bound().div_ceil(pieces).clamp(1, self.piece_groups_max);
         ids.chunks(piece_groups).try_for_each(|ids| self.write_groups(ids, writer))
     }
 
