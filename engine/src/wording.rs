@@ -20,7 +20,7 @@ use datafusion::physical_expr_common::physical_expr::fmt_sql;
 pub use self::foreign::{in_plain_words, is_foreign};
 use crate::function::{
     AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
-    RENAME_FIELDS, TO_COARSER, aggregate_name, operator_of,
+    RENAME_FIELDS, SORT_KEY, TO_COARSER, aggregate_name, operator_of,
 };
 
 /// Returns a type as SQL writes it, such as `ROW<a BIGINT, b STRING NOT NULL>`. Types without a
@@ -160,7 +160,7 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
     if Arithmetic::of(call.name()).is_some() || is_operator {
         return None;
     }
-    if [AS_WRITTEN, EQUAL_FLOATS, EQUAL_NANS, RENAME_FIELDS].contains(&call.name()) {
+    if [AS_WRITTEN, EQUAL_FLOATS, EQUAL_NANS, RENAME_FIELDS, SORT_KEY].contains(&call.name()) {
         return Some(expression_sql(call.args().first()?));
     }
     if call.name() == "get_field"

@@ -1,4 +1,4 @@
-//! DataFusion's aggregates that are wrong about some floating point numbers, or have no frames that slide.
+//! DataFusion's aggregates that are wrong about some floating point numbers or [nested values](super::sort_key), or have no frames that slide.
 //!
 //! Its MIN and MAX begin each group with the greatest or least finite number, which stays where all numbers are infinite,
 //! and take whatever comes after a NaN for better than it. Its moments subtract what leaves a [frame](super::sliding),
@@ -12,7 +12,10 @@ use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::functions_aggregate::all_default_aggregate_functions;
-use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
+use datafusion::functions_aggregate::min_max::{
+    MaxAccumulator, MinAccumulator, SlidingMaxAccumulator, SlidingMinAccumulator, max_udaf,
+    min_udaf,
+};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{
@@ -21,6 +24,7 @@ use datafusion::logical_expr::{
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
 
 use super::sliding;
+use super::sort_key::ByKeys;
 
 pub(super) fn functions() -> Vec<Arc<AggregateUDF>> {
     let is_wrong = |function: &Arc<AggregateUDF>| match function.name() {
@@ -36,6 +40,13 @@ pub(super) fn functions() -> Vec<Arc<AggregateUDF>> {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Mended {
     inner: Arc<AggregateUDF>,
+}
+
+impl Mended {
+    /// Tells whether it is MAX or MIN, where it is one of them and of rows or arrays.
+    fn picks_nested(&self, result: &DataType) -> Option<bool> {
+        self.is_descending().filter(|_| result.is_nested())
+    }
 }
 
 /// Makes MIN or MAX of groups go by the total order of IEEE 754, as they do of one.
@@ -116,12 +127,30 @@ impl AggregateUDFImpl for Mended {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        let kind = args.return_field.data_type();
+        if let Some(is_max) = self.picks_nested(kind) {
+            let of_keys: Box<dyn Accumulator> = if is_max {
+                Box::new(MaxAccumulator::try_new(&DataType::Binary)?)
+            } else {
+                Box::new(MinAccumulator::try_new(&DataType::Binary)?)
+            };
+            return Ok(Box::new(ByKeys::new(of_keys, kind)?));
+        }
         let inner = self.inner.accumulator(args)?;
         let is_of_all = matches!(self.name(), "var_pop" | "stddev_pop");
         Ok(if is_of_all { Box::new(PopulationSpread(inner)) } else { inner })
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        let kind = args.return_field.data_type();
+        if let Some(is_max) = self.picks_nested(kind) {
+            let of_keys: Box<dyn Accumulator> = if is_max {
+                Box::new(SlidingMaxAccumulator::try_new(&DataType::Binary)?)
+            } else {
+                Box::new(SlidingMinAccumulator::try_new(&DataType::Binary)?)
+            };
+            return Ok(Box::new(ByKeys::new(of_keys, kind)?));
+        }
         match self.name() {
             "bool_and" => min_udaf().create_sliding_accumulator(args),
             "bool_or" => max_udaf().create_sliding_accumulator(args),
@@ -131,7 +160,7 @@ impl AggregateUDFImpl for Mended {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        self.inner.groups_accumulator_supported(args)
+        !args.return_field.data_type().is_nested() && self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(

@@ -15,9 +15,9 @@ use super::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
 use super::session::{SESSION_PARTS, session_parts};
 use super::{
     AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, EQUAL_FLOATS, EQUAL_NANS,
-    INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN, RENAME_FIELDS,
-    TIMESTAMP_TEXT, TO_COARSER, WIDE_SUM, WITH_ORDINALITY, WRAPPING_SUM, bounded, date_bin,
-    date_trunc, percentile, rounding, sql_typed,
+    FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN,
+    RENAME_FIELDS, SORT_KEY, TIMESTAMP_TEXT, TO_COARSER, WIDE_SUM, WITH_ORDINALITY, WRAPPING_SUM,
+    bounded, date_bin, date_trunc, percentile, rounding, sql_typed,
 };
 use crate::time::ClockRef;
 
@@ -89,6 +89,7 @@ const INTERNAL: &[&str] = &[
     CHECKED_CHAIN,
     EQUAL_FLOATS,
     EQUAL_NANS,
+    FIRST_IN_ORDER,
     INTERVAL_IN_DAYS,
     INTERVAL_KEY,
     INTERVAL_LENGTH,
@@ -96,6 +97,7 @@ const INTERNAL: &[&str] = &[
     INTERVAL_TIMES,
     LIKE_PATTERN,
     RENAME_FIELDS,
+    SORT_KEY,
     TIMESTAMP_TEXT,
     TO_COARSER,
     WIDE_SUM,

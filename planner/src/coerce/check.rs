@@ -212,8 +212,7 @@ pub(crate) fn alike_columns(operation: &str, queries: &[&LogicalPlan]) -> Result
     Ok(())
 }
 
-/// Refuses the least and the greatest of values that have no order, or one that DataFusion's
-/// batch engine and its groups do not know.
+/// Refuses the least and the greatest of values that have no order, or are nested twice.
 fn has_order(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     let [argument, ..] = args else { return Ok(()) };
     if !matches!(function, "min" | "max") {

@@ -10,7 +10,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
     BinaryExpr, Cast, Expr, ExprSchemable, Filter, LogicalPlan, LogicalPlanBuilder, Operator,
-    Projection, Subquery, when,
+    Projection, Subquery, lit, when,
 };
 use rainstorm_engine::function::interval_length;
 
@@ -196,6 +196,9 @@ impl Equality {
             for argument in &mut function.args {
                 changed |= make_same(self, argument, schema)?;
             }
+            if let Some(first) = self.first_of_nested(&function, schema) {
+                return Ok(Transformed::yes(first));
+            }
             let call = Expr::ScalarFunction(function);
             return Ok(Transformed::new_transformed(call, changed));
         }
@@ -212,6 +215,20 @@ impl Equality {
             *argument = call(&self.key, std::mem::take(argument));
         }
         Ok(Transformed::yes(call(&self.of_key, Expr::ScalarFunction(function))))
+    }
+
+    /// Rewrites a call that returns the least or greatest of rows or arrays.
+    fn first_of_nested(&self, call: &ScalarFunction, schema: &DFSchema) -> Option<Expr> {
+        let name = call.func.name();
+        let all = match name {
+            "greatest" | "least" => self.array.call(call.args.clone()),
+            "array_max" | "array_min" => call.args.first()?.clone(),
+            _ => return None,
+        };
+        let is_nested =
+            matches!(all.get_type(schema), Ok(DataType::List(it)) if it.data_type().is_nested());
+        let descending = lit(matches!(name, "greatest" | "array_max"));
+        is_nested.then(|| self.first_in_order.call(vec![all, descending]))
     }
 }
 

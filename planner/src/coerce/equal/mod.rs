@@ -8,6 +8,8 @@
 //! 0.0 and -0.0 are equal, and so are all NaN. Where DataFusion tells them apart, which is wherever
 //! it does not compare two numbers by an operator, they are made one value before.
 //!
+//! Rows and arrays have the order of ORDER BY also where DataFusion picks among them.
+//!
 //! Nothing is done twice to a plan that has been through here.
 
 mod aggregate;
@@ -25,8 +27,8 @@ use datafusion::logical_expr::{
     Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr,
 };
 use rainstorm_engine::function::{
-    EQUAL_FLOATS, EQUAL_NANS, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY,
-    Registry, holds_floats,
+    EQUAL_FLOATS, EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH,
+    INTERVAL_OF_KEY, Registry, SORT_KEY, holds_floats,
 };
 use sqlparser::tokenizer::Span;
 
@@ -41,6 +43,9 @@ pub(super) struct Equality {
     in_days: Arc<ScalarUDF>,
     floats: Arc<ScalarUDF>,
     nans: Arc<ScalarUDF>,
+    sort_key: Arc<ScalarUDF>,
+    first_in_order: Arc<ScalarUDF>,
+    array: Arc<ScalarUDF>,
 }
 
 /// Values that may be equal and not the same.
@@ -65,6 +70,9 @@ impl Equality {
             in_days: functions.udf(INTERVAL_IN_DAYS)?,
             floats: functions.udf(EQUAL_FLOATS)?,
             nans: functions.udf(EQUAL_NANS)?,
+            sort_key: functions.udf(SORT_KEY)?,
+            first_in_order: functions.udf(FIRST_IN_ORDER)?,
+            array: functions.udf("make_array")?,
         })
     }
 
