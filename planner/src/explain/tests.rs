@@ -551,3 +551,16 @@ fn what_is_done_to_changelogs_has_the_names_that_flink_gives_it() {
         assert!(text.contains("Sink: b (filesystem); upserts"), "{text}");
     }
 }
+
+#[test]
+fn windows_are_warned_of_only_where_the_watermark_is_lost() {
+    let warns = |rows: &str| {
+        let query = format!(
+            "WITH t AS ({rows}) SELECT window_start FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '4' SECOND));"
+        );
+        let table = "CREATE TABLE a (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen');";
+        graphs(&plan(&format!("{table}{query}"), 1).unwrap()).contains("no watermark advances")
+    };
+    assert!(!warns("SELECT ts FROM a"));
+    assert!(warns("SELECT a.ts FROM a JOIN a AS b ON a.k = b.k"));
+}

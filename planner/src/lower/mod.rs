@@ -315,7 +315,9 @@ impl<'a> Lowering<'a> {
             Some(other) => return internal_err!("event time {other} is no column"),
             None => None,
         };
-        if time.is_some() && !below.properties.bounded && below.properties.keeps_windows_open() {
+        // Rows that come straight from a table have no watermark only where nobody waits for one.
+        let stays_open = below.properties.keeps_windows_open() && below.has_unbounded_state();
+        if time.is_some() && !below.properties.bounded && stays_open {
             self.warn(format!(
                 "no watermark advances {}: its windows are updated and never close",
                 table.window

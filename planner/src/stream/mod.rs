@@ -62,6 +62,12 @@ impl Derived<'_> {
             _ => vec![awaited; self.inputs.len()],
         }
     }
+
+    /// Tells whether this node or one below keeps what no watermark takes away.
+    pub(crate) fn has_unbounded_state(&self) -> bool {
+        matches!(self.properties.state, State::EveryKey | State::EveryRow)
+            || self.inputs.iter().any(Self::has_unbounded_state)
+    }
 }
 
 /// Derives what is known of a plan and its inputs.
