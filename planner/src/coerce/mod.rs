@@ -71,7 +71,11 @@ pub(crate) fn prepare(
     functions: &Registry,
 ) -> Result<LogicalPlan> {
     let plan = repeated::of_plan(literals::of_plan(plan)?)?;
-    let plan = drawn::of_plan(walk(plan, &[&hoist::of_node], &[])?)?;
+    let plan = drawn::of_plan(walk(
+        plan,
+        &[&hoist::of_node],
+        &[&|expr, _| subquery::with_own_names(expr)],
+    )?)?;
     let equality = Equality::new(functions)?;
     let plan = walk(
         plan,

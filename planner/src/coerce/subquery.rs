@@ -17,7 +17,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{
     BinaryExpr, Case, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, LogicalPlanBuilder,
-    Operator, SkipType, Subquery, binary_expr, lit, when,
+    Operator, Projection, SkipType, Subquery, binary_expr, lit, when,
 };
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::Span;
@@ -53,6 +53,41 @@ pub(super) fn of_node(
     let condition = Condition { functions, engine, schema: Arc::clone(input.schema()) };
     let predicate = condition.of(predicate, Place::Conjunct)?;
     predicate.map_data(|predicate| Filter::try_new(predicate, input).map(LogicalPlan::Filter))
+}
+
+/// Renames what a correlated query selects under the name of one of its table's columns: DataFusion selects those
+/// of its conditions beside it.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn with_own_names(mut expr: Expr) -> Result<Transformed<Expr>> {
+    let (Expr::Exists(Exists { subquery, .. })
+    | Expr::InSubquery(InSubquery { subquery, .. })
+    | Expr::SetComparison(SetComparison { subquery, .. })
+    | Expr::ScalarSubquery(subquery)) = &mut expr
+    else {
+        return Ok(Transformed::no(expr));
+    };
+    let LogicalPlan::Projection(selected) = &*subquery.subquery else {
+        return Ok(Transformed::no(expr));
+    };
+    let hides = |name: &str| {
+        let has_it = |node: &LogicalPlan| Ok(node.schema().has_column_with_unqualified_name(name));
+        selected.input.exists(has_it).unwrap_or(false)
+    };
+    let own = selected.expr.iter().map(|column| match column {
+        Expr::Alias(alias) if hides(&alias.name) => {
+            (*alias.expr).clone().alias(format!("selected {}", alias.name))
+        }
+        other => other.clone(),
+    });
+    let own: Vec<Expr> = own.collect();
+    if subquery.outer_ref_columns.is_empty() || own == selected.expr {
+        return Ok(Transformed::no(expr));
+    }
+    let renamed = Projection::try_new(own, Arc::clone(&selected.input))?;
+    subquery.subquery = Arc::new(LogicalPlan::Projection(renamed));
+    Ok(Transformed::yes(expr))
 }
 
 /// Where a part of a condition stands.
