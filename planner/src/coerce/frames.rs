@@ -141,9 +141,9 @@ fn of_reach(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> 
     let refused = |message: &str, help: &str| {
         Err(fail(unsupported(span_of(&sort.expr), message).with_help(help)))
     };
-    if is_reversed(frame) {
-        let message = "a RANGE between whose ends no value can lie is not supported";
-        return refused(message, "let it begin before it ends, at distances that the type has");
+    if may_be_reversed(frame) {
+        let message = "a RANGE that may end before it starts is not supported";
+        return refused(message, "give both ends in one unit, and no finer than what is sorted by");
     }
     // An end that leaves the type reaches as far as the partition, which should then have no NULL.
     if let Reach::Calendar(_, unit) = reach {
@@ -193,15 +193,29 @@ fn distances(frame: &mut WindowFrame) -> impl Iterator<Item = (&mut ScalarValue,
     distances.filter(|(distance, _)| !distance.is_null())
 }
 
-/// Tells whether a frame ends before it starts.
-fn is_reversed(frame: &WindowFrame) -> bool {
-    match (&frame.start_bound, &frame.end_bound) {
-        (WindowFrameBound::Preceding(far), WindowFrameBound::Preceding(near))
-        | (WindowFrameBound::Following(near), WindowFrameBound::Following(far)) => {
-            !far.is_null() && far < near
-        }
-        _ => false,
-    }
+/// Tells whether a frame may end before it starts, for which DataFusion would count rows backwards.
+fn may_be_reversed(frame: &WindowFrame) -> bool {
+    let ((WindowFrameBound::Preceding(far), WindowFrameBound::Preceding(near))
+    | (WindowFrameBound::Following(near), WindowFrameBound::Following(far))) =
+        (&frame.start_bound, &frame.end_bound)
+    else {
+        return false;
+    };
+    let (
+        ScalarValue::IntervalMonthDayNano(Some(far)),
+        ScalarValue::IntervalMonthDayNano(Some(near)),
+    ) = (far, near)
+    else {
+        return !far.is_null() && far < near;
+    };
+    // Each month that one has more has 28 days at least.
+    let more = IntervalMonthDayNano {
+        months: 0,
+        days: far.days + 28 * (far.months - near.months),
+        ..*far
+    };
+    far.months < near.months
+        || interval_length(more) < interval_length(IntervalMonthDayNano { months: 0, ..*near })
 }
 
 /// How a RANGE with distances sorts.
