@@ -62,7 +62,7 @@ impl Lowering<'_> {
         if !window.as_ref().is_some_and(is_pending) {
             input = input.assign_windows(&mut self.flow)?;
         }
-        self.check_changelog(aggregate, &below.properties)?;
+        self.check_calls(aggregate, &below.properties)?;
         let prepared =
             self.prepare(aggregate, input, &below.properties, &groups, window.as_ref())?;
         match window {
@@ -79,20 +79,23 @@ impl Lowering<'_> {
         lowered
     }
 
-    /// Refuses rows taken back where they cannot be.
-    fn check_changelog(&self, aggregate: &Aggregate, input: &Properties) -> Result<()> {
-        if input.changes == ChangelogMode::AppendOnly {
-            return Ok(());
-        }
+    /// Refuses rows taken back, or out of order, where they cannot be.
+    fn check_calls(&self, aggregate: &Aggregate, input: &Properties) -> Result<()> {
+        const BY_ARRAY: &str = "take an element of ARRAY_AGG(… ORDER BY …)";
         for expr in &aggregate.aggr_expr {
             let call = call_of(expr)?;
             let name = aggregate_name(call.func.name());
             let help = match name {
+                // Its accumulator takes rows to be in that order already.
+                "nth_value" if !call.params.order_by.is_empty() => {
+                    return self.unsupported("NTH_VALUE with ORDER BY over streams", BY_ARRAY);
+                }
+                _ if input.changes == ChangelogMode::AppendOnly => continue,
                 "count" | "sum" | "avg" | "min" | "max" => continue,
                 "first_value" | "last_value" if call.params.order_by.is_empty() => {
                     "updated rows have no order: write ORDER BY behind the argument"
                 }
-                "nth_value" => "take an element of ARRAY_AGG(… ORDER BY …)",
+                "nth_value" => BY_ARRAY,
                 // Batch computes once what may be computed anew at each flush here.
                 _ if self.share == Share::Best => "",
                 _ => continue,

@@ -8,8 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
-    Aggregate, Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window,
-    WindowFunctionDefinition, lit,
+    Aggregate, Expr, LogicalPlan, Projection, Window, WindowFunctionDefinition,
 };
 use sqlparser::tokenizer::Span;
 
@@ -116,8 +115,17 @@ impl Equality {
         };
         let AggregateFunction { func, params } = written;
         let mut params = params.clone();
-        let sorted = self.sort_keys(&mut params.order_by, schema)?
-            | self.nested_sort_keys(&mut params.order_by, params.distinct, schema)?;
+        let mut sorted = self.sort_keys(&mut params.order_by, schema)?;
+        for key in &mut params.order_by {
+            let is_nested = self.as_bytes(key, schema);
+            if is_nested && params.distinct {
+                let message =
+                    "DISTINCT with ORDER BY of rows or arrays in an aggregate is not supported";
+                let help = "write SELECT DISTINCT in a subquery";
+                return Err(fail(unsupported(Span::empty(), message).with_help(help)));
+            }
+            sorted |= is_nested;
+        }
         let kind = self.of_arguments(func.name(), params.distinct, &mut params.args, schema)?;
         if kind == Call::Same && !sorted {
             return Ok((expr.clone(), Call::Same));
@@ -125,30 +133,6 @@ impl Equality {
         let kind = if kind == Call::Same { Call::Changed } else { kind };
         let call = AggregateFunction { func: Arc::clone(func), params };
         Ok((Expr::AggregateFunction(call), kind))
-    }
-
-    /// Makes bytes of the rows and arrays that an aggregate is ordered by, which it would compare wrongly.
-    fn nested_sort_keys(
-        &self,
-        keys: &mut [SortExpr],
-        distinct: bool,
-        schema: &DFSchema,
-    ) -> Result<bool> {
-        let is_nested =
-            |key: &&mut SortExpr| key.expr.get_type(schema).is_ok_and(|of| of.is_nested());
-        let mut changed = false;
-        for key in keys.iter_mut().filter(is_nested) {
-            if distinct {
-                let message =
-                    "DISTINCT with ORDER BY of rows or arrays in an aggregate is not supported";
-                let help = "write SELECT DISTINCT in a subquery";
-                return Err(fail(unsupported(Span::empty(), message).with_help(help)));
-            }
-            let args = vec![std::mem::take(&mut key.expr), lit(!key.asc), lit(key.nulls_first)];
-            *key = self.sort_key.call(args).sort(true, true);
-            changed = true;
-        }
-        Ok(changed)
     }
 
     fn of_window_call(&self, expr: &Expr, schema: &DFSchema) -> Result<(Expr, Call)> {

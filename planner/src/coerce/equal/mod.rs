@@ -24,7 +24,7 @@ use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
-    Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr,
+    Distinct, Expr, ExprSchemable, Join, LogicalPlan, Projection, ScalarUDF, SortExpr, lit,
 };
 use rainstorm_engine::function::{
     EQUAL_FLOATS, EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH,
@@ -85,7 +85,12 @@ impl Equality {
             LogicalPlan::Aggregate(aggregate) => self.of_aggregate(aggregate),
             LogicalPlan::Window(window) => self.of_window(window),
             LogicalPlan::Sort(mut sort) => {
-                let changed = self.sort_keys(&mut sort.expr, sort.input.schema())?;
+                let schema = sort.input.schema();
+                let mut changed = self.sort_keys(&mut sort.expr, schema)?;
+                // For a LIMIT DataFusion compares rows and arrays as if a NULL within them were least.
+                for key in sort.expr.iter_mut().filter(|key| key.asc != key.nulls_first) {
+                    changed |= self.as_bytes(key, schema);
+                }
                 Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), changed))
             }
             LogicalPlan::Filter(filter) => self.of_filter(filter),
@@ -121,11 +126,16 @@ impl Equality {
         }
     }
 
-    /// Makes all NaN one among values that go by their size.
+    /// Makes all NaN one among values that go by their size, and the zeros within rows and arrays, behind which more
+    /// may decide.
     fn as_picked(&self, value: &mut Expr, schema: &DFSchema) -> Result<bool> {
+        let alike = alike(value, schema)?;
+        if alike == Some(Alike::NestedFloats) {
+            return Ok(self.make_same(value, alike));
+        }
         let origin = if let Expr::Cast(cast) = &*value { &*cast.expr } else { &*value };
         let is_exact = origin.get_type(schema).is_ok_and(|of| of.is_integer() || of.is_decimal());
-        let changes = matches!(alike(value, schema)?, Some(Alike::Floats | Alike::NestedFloats))
+        let changes = alike == Some(Alike::Floats)
             && !(is_exact || value.as_literal().is_some() || is_call(value, &self.nans));
         if changes {
             *value = call(&self.nans, std::mem::take(value));
@@ -163,6 +173,16 @@ impl Equality {
             changed |= self.as_compared(&mut key.expr, schema)?;
         }
         Ok(changed)
+    }
+
+    /// Makes bytes of the rows or arrays that are sorted by, and tells whether they are such.
+    fn as_bytes(&self, key: &mut SortExpr, schema: &DFSchema) -> bool {
+        let is_nested = key.expr.get_type(schema).is_ok_and(|of| of.is_nested());
+        if is_nested {
+            let args = vec![std::mem::take(&mut key.expr), lit(!key.asc), lit(key.nulls_first)];
+            *key = self.sort_key.call(args).sort(true, true);
+        }
+        is_nested
     }
 
     fn of_join(&self, mut join: Join) -> Result<Transformed<LogicalPlan>> {
