@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{DFSchemaRef, ScalarValue};
+use datafusion::common::{Column, DFSchemaRef, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{
@@ -72,7 +72,8 @@ pub(super) fn with_own_names(mut expr: Expr) -> Result<Transformed<Expr>> {
         return Ok(Transformed::no(expr));
     };
     let hides = |name: &str| {
-        let has_it = |node: &LogicalPlan| Ok(node.schema().has_column_with_unqualified_name(name));
+        let is_it = |column: &Column| column.relation.is_some() && column.name == name;
+        let has_it = |node: &LogicalPlan| Ok(node.schema().columns().iter().any(is_it));
         selected.input.exists(has_it).unwrap_or(false)
     };
     let own = selected.expr.iter().map(|column| match column {
