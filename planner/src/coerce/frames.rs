@@ -208,14 +208,10 @@ fn may_be_reversed(frame: &WindowFrame) -> bool {
     else {
         return !far.is_null() && far < near;
     };
-    // Each month that one has more has 28 days at least.
-    let more = IntervalMonthDayNano {
-        months: 0,
-        days: far.days + 28 * (far.months - near.months),
-        ..*far
-    };
-    far.months < near.months
-        || interval_length(more) < interval_length(IntervalMonthDayNano { months: 0, ..*near })
+    // A length has months of 30 days, and each that one has more may have 28.
+    let months = far.months - near.months;
+    let margin = interval_length(IntervalMonthDayNano::new(0, 2 * months, 0));
+    months < 0 || interval_length(*far) - margin < interval_length(*near)
 }
 
 /// How a RANGE with distances sorts.
