@@ -7,10 +7,30 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
+use arrow::datatypes::{DataType, TimeUnit};
 use async_trait::async_trait;
 
 /// Milliseconds since 1970-01-01 00:00:00 UTC.
 pub type TimestampMs = i64;
+
+/// The length of a day.
+pub(crate) const DAY_MS: i64 = 86_400_000;
+
+/// Returns how many nanoseconds the unit has that a type of times counts.
+#[must_use]
+pub fn nanos_of_unit(data_type: &DataType) -> i64 {
+    match data_type {
+        DataType::Timestamp(unit, _) | DataType::Time32(unit) | DataType::Time64(unit) => {
+            match unit {
+                TimeUnit::Second => 1_000_000_000,
+                TimeUnit::Millisecond => 1_000_000,
+                TimeUnit::Microsecond => 1000,
+                TimeUnit::Nanosecond => 1,
+            }
+        }
+        _ => 1,
+    }
+}
 
 /// The promise that no row with an event time at or below it is still to come.
 ///

@@ -14,9 +14,7 @@ use datafusion::logical_expr::{
 
 use super::scalar::fitted;
 use super::time::{MICROS, MILLIS, NANOS, TEXT, seconds_of_moments};
-use crate::time::{ClockRef, TimestampMs};
-
-const MS_PER_DAY: i64 = 86_400_000;
+use crate::time::{ClockRef, DAY_MS, TimestampMs};
 
 /// What part of the current time a function returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -145,10 +143,8 @@ impl ScalarUDFImpl for CurrentTime {
         let now_ms = TAKEN_AT.get().unwrap_or_else(|| self.clock.now_ms());
         Ok(ColumnarValue::Scalar(match self.part {
             Part::Timestamp => ScalarValue::TimestampMillisecond(Some(now_ms), None),
-            Part::Date => ScalarValue::Date32(Some(now_ms.div_euclid(MS_PER_DAY) as i32)),
-            Part::Time => {
-                ScalarValue::Time32Millisecond(Some(now_ms.rem_euclid(MS_PER_DAY) as i32))
-            }
+            Part::Date => ScalarValue::Date32(Some(now_ms.div_euclid(DAY_MS) as i32)),
+            Part::Time => ScalarValue::Time32Millisecond(Some(now_ms.rem_euclid(DAY_MS) as i32)),
             Part::Seconds => ScalarValue::Int64(Some(now_ms.div_euclid(1000))),
         }))
     }

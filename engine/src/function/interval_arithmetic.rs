@@ -21,8 +21,8 @@ use datafusion::logical_expr::{
 
 use super::interval::in_days_function;
 use super::scalar::Scalar;
+use crate::time::DAY_MS;
 
-const DAY_MS: i64 = 86_400_000;
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 /// The name of the function that multiplies an interval by a whole number, part by part.
 pub(crate) const INTERVAL_TIMES: &str = "interval_times";

@@ -27,6 +27,7 @@ mod moment;
 mod nested;
 mod ordinality;
 mod percentile;
+mod reframed;
 mod regexp;
 mod registry;
 mod rounding;
@@ -67,7 +68,9 @@ pub use interval::{
 pub(crate) use interval_arithmetic::INTERVAL_TIMES;
 pub use interval_arithmetic::interval_times;
 pub use like::{LIKE_PATTERN, like_pattern};
+pub(crate) use moment::months_later;
 pub use ordinality::WITH_ORDINALITY;
+pub(crate) use reframed::Reframed;
 pub use registry::{Registry, registry};
 pub use rows::{RENAME_FIELDS, renamed};
 pub use session::session_parts;

@@ -142,6 +142,16 @@ pub(super) fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
     era * 146_097 + of_era - 719_468
 }
 
+/// Moves a time by months, of whose unit a day has so many. A day that the month has not becomes its last one, at the
+/// same time of day: so a later time may come out earlier, by less than a day.
+pub(crate) fn months_later(time: i64, per_day: i64, months: i64) -> i128 {
+    let (year, month, day) = civil_from_days(time.div_euclid(per_day));
+    let months = year * 12 + i64::from(month) - 1 + months;
+    let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
+    let days = days_from_civil(year, month as u32, day.min(days_of_month(year, month) as u32));
+    i128::from(days) * i128::from(per_day) + i128::from(time.rem_euclid(per_day))
+}
+
 /// Returns how many units since 1970 numbers stand for, of which each row's one has `width`; null
 /// where either is. Parts of a unit go down, but where a DOUBLE counts wider ones: what it has
 /// behind the point is inexact, and the nearest unit is meant.

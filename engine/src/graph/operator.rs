@@ -38,7 +38,7 @@ pub use self::lookup_join::LookupJoinSpec;
 pub use self::materialize::MaterializeSpec;
 pub use self::over_aggregate::{OverAggregateSpec, OverCall};
 pub use self::project::ProjectSpec;
-pub use self::running_aggregate::{RunningAggregateSpec, RunningCall, RunningFrame};
+pub use self::running_aggregate::{Distance, RunningAggregateSpec, RunningCall, RunningFrame};
 pub use self::session_assign::SessionAssignSpec;
 pub use self::sort::SortSpec;
 pub use self::top_n::{Ranking, TopNSpec};

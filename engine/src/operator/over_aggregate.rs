@@ -8,7 +8,7 @@ use arrow::compute::{SortOptions, interleave};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::physical_expr::PhysicalSortExpr;
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_plan::windows::create_window_expr;
 
@@ -16,6 +16,7 @@ use super::aggregate::conform;
 use super::ordered_groups::{Order, OrderedGroups};
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::function::Reframed;
 use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
 use crate::state::pages::{Pages, Place};
 use crate::state::{Counts, StateReader, StateWriter};
@@ -77,29 +78,14 @@ impl OverAggregate {
             options: SortOptions { descending: key.descending, nulls_first: key.nulls_first },
         });
         let sorts = sorts.collect::<Vec<_>>();
-        let call = |call: &OverCall| {
-            let name = call.output.name().clone();
-            let (args, frame) = (&call.args, Arc::new(call.frame.clone()));
-            let (filter, schema) = (call.filter.clone(), input.clone());
-            let nulls = call.ignore_nulls;
-            create_window_expr(
-                &call.function,
-                name,
-                args,
-                &[],
-                &sorts,
-                frame,
-                schema,
-                nulls,
-                call.distinct,
-                filter,
-            )
-            .map_err(|error| Error::compute(format!("prepare {}", call.output.name()), error))
-        };
         let fields = spec.calls.iter().map(|call| SortField::new(call.output.data_type().clone()));
         let emits = spec.emit != Emit::Final;
         Ok(Self {
-            calls: spec.calls.iter().map(call).collect::<Result<_>>()?,
+            calls: spec
+                .calls
+                .iter()
+                .map(|it| prepared(it, &sorts, input))
+                .collect::<Result<_>>()?,
             groups: OrderedGroups::new(&order, input, context, emits)?,
             converter: RowConverter::new(fields.collect())
                 .map_err(|error| Error::Invalid(format!("compare results: {error}")))?,
@@ -214,6 +200,39 @@ impl OverAggregate {
         }
         Ok(())
     }
+}
+
+fn prepared(
+    call: &OverCall,
+    sorts: &[PhysicalSortExpr],
+    input: &SchemaRef,
+) -> Result<Arc<dyn WindowExpr>> {
+    let reframed = Reframed {
+        function: call.function.clone(),
+        distinct: call.distinct,
+        frame: call.frame.clone(),
+        order: sorts.iter().map(|sort| sort.options).collect(),
+        output: Arc::clone(&call.output),
+    };
+    let mut call = call.clone();
+    if let Some(function) = reframed.stand_in() {
+        call.function = function;
+        call.args.push(call.filter.take().unwrap_or_else(|| lit(true)));
+        call.args.extend(sorts.iter().map(|sort| Arc::clone(&sort.expr)));
+    }
+    create_window_expr(
+        &call.function,
+        call.output.name().clone(),
+        &call.args,
+        &[],
+        sorts,
+        Arc::new(call.frame),
+        Arc::clone(input),
+        call.ignore_nulls,
+        call.distinct,
+        call.filter,
+    )
+    .map_err(|error| Error::compute(format!("prepare {}", call.output.name()), error))
 }
 
 impl Operator for OverAggregate {

@@ -32,12 +32,6 @@ pub(super) const KNOWN: &[(&str, Ours<String>)] = &[
     ("Can't cast value {} to type {}", Words("cannot cast {0r} to {1}")),
     ("value of {} is out of range {}", Words("cannot cast {0r} to {1}")),
     ("Casting from {} to {} not supported", Words("cannot cast {0} to {1}")),
-    (
-        "`retract_batch` is not implemented: {}(",
-        Words(
-            "{0u} over a frame whose start moves is supported only in streaming mode and in the order of a time attribute",
-        ),
-    ),
     ("Array overflow on {}", Made(|of| Some(overflow(&of[0].to_uppercase())))),
     ("Overflow happened on FACTORIAL({})", Words("FACTORIAL({0r}) does not fit BIGINT")),
     ("Signed integer overflow in {}", Words("{0r} does not fit BIGINT")),

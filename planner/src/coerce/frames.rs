@@ -21,6 +21,7 @@ use datafusion::logical_expr::{
     WindowFrameBound, WindowFrameUnits,
 };
 use rainstorm_engine::function::interval_length;
+use rainstorm_engine::time::nanos_of_unit;
 use rainstorm_engine::wording::type_sql;
 
 use super::agree::digits;
@@ -28,9 +29,6 @@ use super::check::span_of;
 use super::equal::Equality;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::stream::unaliased;
-
-/// Further than dates of four digits are apart, and not so far that an end leaves the calendar.
-const MONTHS_MAX: i32 = 12 * 100_000;
 
 /// Rewrites the calls of a node of window functions, in a plan whose types are not coerced yet.
 ///
@@ -138,21 +136,11 @@ fn of_reach(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> 
     for ((value, rounding), distance) in distances(frame).zip(&read) {
         *value = reach.distance(distance, rounding, &sort.expr)?;
     }
-    let refused = |message: &str, help: &str| {
-        Err(fail(unsupported(span_of(&sort.expr), message).with_help(help)))
-    };
-    if may_be_reversed(frame) {
+    // Months are as long as the row has it, and their frames are found otherwise.
+    if !matches!(reach, Reach::Calendar(..)) && is_reversed(frame) {
         let message = "a RANGE that may end before it starts is not supported";
-        return refused(message, "give both ends in one unit, and no finer than what is sorted by");
-    }
-    // An end that leaves the type reaches as far as the partition, which should then have no NULL.
-    if let Reach::Calendar(_, unit) = reach {
-        if !frame.start_bound.is_unbounded() && !frame.end_bound.is_unbounded() {
-            params.partition_by.push(sort.expr.clone().is_null());
-        } else if unit == 1 {
-            let message = "a RANGE over TIMESTAMP(9) with months and UNBOUNDED is not supported";
-            return refused(message, "order by a TIMESTAMP(6)");
-        }
+        let help = "give its ends no finer than what is sorted by";
+        return Err(fail(unsupported(span_of(&sort.expr), message).with_help(help)));
     }
     sort.expr = reach.key(std::mem::take(&mut sort.expr));
     Ok(())
@@ -193,25 +181,15 @@ fn distances(frame: &mut WindowFrame) -> impl Iterator<Item = (&mut ScalarValue,
     distances.filter(|(distance, _)| !distance.is_null())
 }
 
-/// Tells whether a frame may end before it starts, for which DataFusion would count rows backwards.
-fn may_be_reversed(frame: &WindowFrame) -> bool {
-    let ((WindowFrameBound::Preceding(far), WindowFrameBound::Preceding(near))
-    | (WindowFrameBound::Following(near), WindowFrameBound::Following(far))) =
-        (&frame.start_bound, &frame.end_bound)
-    else {
-        return false;
-    };
-    let (
-        ScalarValue::IntervalMonthDayNano(Some(far)),
-        ScalarValue::IntervalMonthDayNano(Some(near)),
-    ) = (far, near)
-    else {
-        return !far.is_null() && far < near;
-    };
-    // A length has months of 30 days, and each that one has more may have 28.
-    let months = far.months - near.months;
-    let margin = interval_length(IntervalMonthDayNano::new(0, 2 * months, 0));
-    months < 0 || interval_length(*far) - margin < interval_length(*near)
+/// Tells whether a frame ends before it starts, for which DataFusion would count rows backwards.
+fn is_reversed(frame: &WindowFrame) -> bool {
+    match (&frame.start_bound, &frame.end_bound) {
+        (WindowFrameBound::Preceding(far), WindowFrameBound::Preceding(near))
+        | (WindowFrameBound::Following(near), WindowFrameBound::Following(far)) => {
+            !far.is_null() && far < near
+        }
+        _ => false,
+    }
 }
 
 /// How a RANGE with distances sorts.
@@ -238,6 +216,15 @@ impl Reach {
             DataType::Date32 => {
                 Self::time(DataType::Timestamp(TimeUnit::Millisecond, None), has_months)
             }
+            DataType::Timestamp(_, Some(zone))
+                if has_months && !matches!(&**zone, "UTC" | "+00:00") =>
+            {
+                let message =
+                    format!("a RANGE of months in the time zone '{zone}' is not supported");
+                return Err(fail(
+                    unsupported(span_of(key), message).with_help("order by a TIMESTAMP"),
+                ));
+            }
             DataType::Timestamp(..) => Self::time(data_type, has_months),
             DataType::Time32(_) | DataType::Time64(_) if !has_months => {
                 Self::time(data_type, false)
@@ -253,16 +240,7 @@ impl Reach {
     }
 
     fn time(data_type: DataType, has_months: bool) -> Self {
-        let unit = match &data_type {
-            DataType::Timestamp(unit, _) | DataType::Time32(unit) | DataType::Time64(unit) => *unit,
-            _ => TimeUnit::Nanosecond,
-        };
-        let nanoseconds = match unit {
-            TimeUnit::Second => 1_000_000_000,
-            TimeUnit::Millisecond => 1_000_000,
-            TimeUnit::Microsecond => 1000,
-            TimeUnit::Nanosecond => 1,
-        };
+        let nanoseconds = nanos_of_unit(&data_type);
         if has_months {
             Self::Calendar(data_type, nanoseconds)
         } else {
@@ -289,8 +267,7 @@ impl Reach {
             }
             (Self::Calendar(_, unit), Distance::Interval(interval)) => {
                 let nanoseconds = rounding.divide(interval.nanoseconds.into(), *unit) as i64 * unit;
-                let months = interval.months.min(MONTHS_MAX);
-                let interval = IntervalMonthDayNano { months, nanoseconds, ..*interval };
+                let interval = IntervalMonthDayNano { nanoseconds, ..*interval };
                 ScalarValue::IntervalMonthDayNano(Some(interval))
             }
             (Self::Length, Distance::Interval(interval)) => whole(interval_length(*interval)),

@@ -1,6 +1,6 @@
 //! Functions OVER rows: which of them emit each row once.
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::functions_aggregate::first_last::{first_value_udaf, last_value_udaf};
@@ -12,7 +12,9 @@ use datafusion::logical_expr::{
     Expr, ExprSchemable, SortExpr, Window, WindowFrameBound, WindowFrameUnits,
     WindowFunctionDefinition, lit,
 };
-use rainstorm_engine::graph::{ChangelogMode, RunningFrame};
+use rainstorm_engine::function::interval_length;
+use rainstorm_engine::graph::{ChangelogMode, Distance, RunningFrame};
+use rainstorm_engine::time::nanos_of_unit;
 
 use super::property::{OutputWatermark, Properties, State, TimeColumn};
 use super::rules::{column_of, is_processing_time, unaliased};
@@ -45,7 +47,10 @@ impl Running {
                 .above_watermark()
                 .and(input.watermark.domain())?;
         }
-        Some(Self { order_by, calls: calls.into_iter().map(as_aggregate).collect::<Option<_>>()? })
+        Some(Self {
+            order_by,
+            calls: calls.into_iter().map(|it| as_aggregate(it, schema)).collect::<Option<_>>()?,
+        })
     }
 }
 
@@ -76,6 +81,7 @@ fn uncounted<'a>(key: &'a Expr, schema: &DFSchema) -> &'a Expr {
 
 fn as_aggregate(
     call: &WindowFunction,
+    schema: &DFSchema,
 ) -> Option<(AggregateFunction, RunningFrame, Option<ScalarValue>)> {
     let params = &call.params;
     let of = |function, args| {
@@ -88,7 +94,11 @@ fn as_aggregate(
             params.null_treatment,
         )
     };
-    let rows = |start, end| RunningFrame { is_range: false, start, end };
+    let rows = |start: Option<i64>, end: i64| RunningFrame {
+        is_range: false,
+        start: start.map(Into::into),
+        end: end.into(),
+    };
     let function = match (&call.fun, call.fun.name()) {
         (WindowFunctionDefinition::AggregateUDF(function), _) => function.clone(),
         (_, "first_value") => first_value_udaf(),
@@ -109,17 +119,27 @@ fn as_aggregate(
         }
         _ => return None,
     };
-    Some((of(function, params.args.clone()), frame_of(params)?, None))
+    Some((of(function, params.args.clone()), frame_of(params, schema)?, None))
 }
 
-fn frame_of(params: &WindowFunctionParams) -> Option<RunningFrame> {
+fn frame_of(params: &WindowFunctionParams, schema: &DFSchema) -> Option<RunningFrame> {
     let frame = &params.window_frame;
     let distance = |bound: &WindowFrameBound| match bound {
-        WindowFrameBound::CurrentRow => Some(0),
+        WindowFrameBound::CurrentRow => Some(Distance::default()),
         _ if frame.units == WindowFrameUnits::Groups => None,
         // As it is written, in a plan that is only bound.
-        WindowFrameBound::Preceding(ScalarValue::Utf8(_)) => Some(0),
-        WindowFrameBound::Preceding(distance) => whole(distance),
+        WindowFrameBound::Preceding(ScalarValue::Utf8(_)) => Some(Distance::default()),
+        WindowFrameBound::Preceding(ScalarValue::IntervalMonthDayNano(Some(interval))) => {
+            let unit = nanos_of_unit(&params.order_by.first()?.expr.get_type(schema).ok()?);
+            let units =
+                |it| i64::try_from(interval_length(it) / i128::from(unit)).unwrap_or(i64::MAX);
+            Some(Distance {
+                months: interval.months.into(),
+                units: units(IntervalMonthDayNano { months: 0, ..*interval }),
+                units_per_day: units(IntervalMonthDayNano::new(0, 1, 0)),
+            })
+        }
+        WindowFrameBound::Preceding(distance) => whole(distance).map(Into::into),
         WindowFrameBound::Following(_) => None,
     };
     let start =

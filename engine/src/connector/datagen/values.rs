@@ -8,9 +8,7 @@ use arrow::array::{
 };
 
 use crate::connector::random::{Draws, unit};
-use crate::time::TimestampMs;
-
-const DAY_MS: i64 = 86_400_000;
+use crate::time::{DAY_MS, TimestampMs};
 
 /// Makes integers in `min..=max`.
 pub(super) fn integers(draws: Draws, numbers: &[u64], min: i64, max: i64) -> ArrayRef {

@@ -4,6 +4,7 @@ use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
 
 use crate::Result;
+use crate::function::months_later;
 use crate::graph::check::{check_appended, check_columns};
 use crate::graph::fields::fields;
 use crate::graph::order::{check_order, explain_order, order_signature};
@@ -40,15 +41,64 @@ fields!(RunningCall { aggregate, frame, default });
 /// How far before a row its frame lies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunningFrame {
-    /// RANGE: distances are in the unit of the time, and peers have one result. Else they are numbers of ROWS.
+    /// RANGE: distances are times, and peers have one result. Else they are numbers of ROWS.
     pub is_range: bool,
     /// `None` for UNBOUNDED PRECEDING.
-    pub start: Option<i64>,
+    pub start: Option<Distance>,
     /// 0 for CURRENT ROW.
-    pub end: i64,
+    pub end: Distance,
 }
 
 fields!(RunningFrame { is_range, start, end });
+
+impl RunningFrame {
+    /// Returns by how much at most an end lies before where it lay for an earlier row, if it ever does: a month before
+    /// March 31 at 1:00 is earlier than a month before March 30 at noon.
+    pub(crate) fn fallback(&self) -> Option<i64> {
+        self.start.into_iter().chain([self.end]).find(|it| it.months > 0).map(|it| it.units_per_day)
+    }
+}
+
+/// How far an end of a frame is from its row.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Distance {
+    /// Months of the calendar, which are counted first.
+    pub months: i64,
+    /// Rows, or what the time counts.
+    pub units: i64,
+    /// How many of these a day has, where there are months.
+    pub units_per_day: i64,
+}
+
+fields!(Distance { months, units, units_per_day });
+
+impl Distance {
+    /// Returns the position that is so far before another.
+    pub(crate) fn before(self, position: i64) -> i64 {
+        if self.months == 0 {
+            return position.saturating_sub(self.units);
+        }
+        let earlier = months_later(position, self.units_per_day.max(1), -self.months)
+            - i128::from(self.units);
+        i64::try_from(earlier).unwrap_or(i64::MIN)
+    }
+}
+
+impl From<i64> for Distance {
+    fn from(units: i64) -> Self {
+        Self { units, ..Self::default() }
+    }
+}
+
+impl std::fmt::Display for Distance {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (self.months, self.units) {
+            (0, units) => write!(f, "{units}"),
+            (months, 0) => write!(f, "{months} MONTH"),
+            (months, units) => write!(f, "{months} MONTH + {units}"),
+        }
+    }
+}
 
 impl std::fmt::Display for RunningFrame {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -88,7 +138,8 @@ impl Spec for RunningAggregateSpec {
             (terse(names(&self.keys, &inputs[0])), order_signature(&self.order_by, &inputs[0]));
         let calls = self.calls.iter().map(|call| {
             let RunningFrame { is_range, start, end } = call.frame;
-            format!("{} {is_range} {start:?} {end}", call.aggregate.signature())
+            let start = start.map_or_else(|| "None".to_owned(), |start| format!("Some({start})"));
+            format!("{} {is_range} {start} {end}", call.aggregate.signature())
         });
         ["running".to_owned(), keys, order].into_iter().chain(calls).collect()
     }

@@ -20,11 +20,18 @@ pub(super) struct Framed<V: Values> {
     /// What several arguments are kept as.
     arguments: Option<Fields>,
     frame: RunningFrame,
-    /// Rows that have not entered the frame yet, and those that will have to leave it.
-    queues: Pages<[Queue<V>; 2]>,
+    /// By [`WAITING`], [`INSIDE`] and, where the frame falls back, [`LEFT`].
+    queues: Vec<Pages<Queue<V>>>,
     held_bytes: usize,
     inner: Box<dyn Column>,
 }
+
+/// Rows that have not entered the frame yet.
+const WAITING: usize = 0;
+/// Those that may have to leave it.
+const INSIDE: usize = 1;
+/// Those that have left it less than a day ago, and may enter it again.
+const LEFT: usize = 2;
 
 type Entry<V> = (i64, Option<<V as Values>::Owned>);
 type Queue<V> = VecDeque<Entry<V>>;
@@ -36,7 +43,9 @@ impl<V: Values> Framed<V> {
         frame: RunningFrame,
         inner: Box<dyn Column>,
     ) -> Self {
-        Self { values, arguments, frame, queues: Pages::default(), held_bytes: 0, inner }
+        let last = if frame.fallback().is_some() { LEFT } else { INSIDE };
+        let queues = (WAITING..=last).map(|_| Pages::default()).collect();
+        Self { values, arguments, frame, queues, held_bytes: 0, inner }
     }
 
     /// Queues are two thirds full on average.
@@ -57,17 +66,27 @@ impl<V: Values> Framed<V> {
             if weights.is_none_or(|weights| weights[row] != 0) {
                 let entry = (positions[row], value.map(Into::into));
                 self.held_bytes += Self::bytes_of(&entry);
-                self.queues[ids[row] as usize][queue].push_back(entry);
+                self.queues[queue][ids[row] as usize].push_back(entry);
             }
         })
     }
 
-    /// Takes the rows out of a queue that are at least so far back, and tells the aggregate.
-    fn pass(&mut self, queue: usize, ids: &[u32], positions: &[i64], distance: i64) -> Result<()> {
+    /// Moves rows to the queue beside theirs, and tells the aggregate. Those up to a position, which `last` says of each
+    /// group's own, belong to the later queue, and the others to the earlier one.
+    fn pass(
+        &mut self,
+        (from, to): (usize, usize),
+        (ids, positions): (&[u32], &[i64]),
+        last: impl Fn(i64) -> i64,
+    ) -> Result<()> {
         let (mut groups, mut passed) = (Vec::new(), Vec::new());
-        for (id, position) in ids.iter().zip(positions) {
-            let is_due = |(at, _): &mut Entry<V>| *at <= position.saturating_sub(distance);
-            while let Some(entry) = self.queues[*id as usize][queue].pop_front_if(is_due) {
+        for (id, last) in ids.iter().zip(positions.iter().copied().map(last)) {
+            let queue = &mut self.queues[from][*id as usize];
+            while let Some(entry) = if from < to {
+                queue.pop_front_if(|(at, _)| *at <= last)
+            } else {
+                queue.pop_back_if(|(at, _)| *at > last)
+            } {
                 groups.push(*id);
                 passed.push(entry);
             }
@@ -81,28 +100,38 @@ impl<V: Values> Framed<V> {
         } else {
             std::slice::from_ref(&values)
         };
-        self.inner.update(
-            &groups,
-            args,
-            (queue == INSIDE).then(|| vec![-1; groups.len()]).as_deref(),
-        )?;
+        let weights = (from == INSIDE).then(|| vec![-1; groups.len()]);
+        self.inner.update(&groups, args, weights.as_deref())?;
+        let is_kept = self.frame.fallback().is_some() || to == INSIDE && self.frame.start.is_some();
         for (id, entry) in groups.into_iter().zip(passed) {
-            if queue == WAITING && self.frame.start.is_some() {
-                self.queues[id as usize][INSIDE].push_back(entry);
-            } else {
-                self.held_bytes -= Self::bytes_of(&entry);
+            match (is_kept, from < to) {
+                (true, true) => self.queues[to][id as usize].push_back(entry),
+                (true, false) => self.queues[to][id as usize].push_front(entry),
+                (false, _) => self.held_bytes -= Self::bytes_of(&entry),
             }
         }
         Ok(())
     }
-}
 
-const WAITING: usize = 0;
-const INSIDE: usize = 1;
+    /// Forgets the rows to which no end of a frame will fall back.
+    fn forget(
+        &mut self,
+        queue: usize,
+        (ids, positions): (&[u32], &[i64]),
+        last: impl Fn(i64) -> i64,
+    ) {
+        for (id, last) in ids.iter().zip(positions.iter().copied().map(last)) {
+            let queue = &mut self.queues[queue][*id as usize];
+            while let Some(entry) = queue.pop_front_if(|(at, _)| *at <= last) {
+                self.held_bytes -= Self::bytes_of(&entry);
+            }
+        }
+    }
+}
 
 impl<V: Values> Column for Framed<V> {
     fn grow(&mut self, groups: usize) {
-        self.queues.grow(groups, Default::default);
+        self.queues.iter_mut().for_each(|queues| queues.grow(groups, Default::default));
         self.inner.grow(groups);
     }
 
@@ -116,16 +145,31 @@ impl<V: Values> Column for Framed<V> {
                     .map_err(|error| Error::compute("keep the rows of a frame", error))?,
             ),
         };
-        if self.frame.end == 0 {
+        let (frame, rows) = (self.frame, (ids, &**positions));
+        let entered = |position| frame.end.before(position);
+        if frame.end.months == 0 && frame.end.units == 0 {
             self.push(INSIDE, ids, values, positions, weights)?;
             self.inner.update(ids, args, weights)?;
         } else {
             self.push(WAITING, ids, values, positions, weights)?;
-            self.pass(WAITING, ids, positions, self.frame.end)?;
+            self.pass((WAITING, INSIDE), rows, entered)?;
         }
-        self.frame
-            .start
-            .map_or(Ok(()), |start| self.pass(INSIDE, ids, positions, start.saturating_add(1)))
+        let left = |position| {
+            let first = frame.start.map_or(i64::MIN, |start| start.before(position));
+            first.saturating_sub(1).min(entered(position))
+        };
+        if frame.start.is_some() {
+            self.pass((INSIDE, LEFT), rows, left)?;
+        }
+        if let Some(fallback) = frame.fallback() {
+            self.pass((LEFT, INSIDE), rows, left)?;
+            self.pass((INSIDE, WAITING), rows, entered)?;
+            match frame.start {
+                Some(_) => self.forget(LEFT, rows, |at| left(at).saturating_sub(fallback)),
+                None => self.forget(INSIDE, rows, |at| entered(at).saturating_sub(fallback)),
+            }
+        }
+        Ok(())
     }
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
@@ -133,25 +177,25 @@ impl<V: Values> Column for Framed<V> {
     }
 
     fn is_zero(&self, id: u32) -> bool {
-        self.queues[id as usize].iter().all(VecDeque::is_empty) && self.inner.is_zero(id)
+        self.queues.iter().all(|queues| queues[id as usize].is_empty()) && self.inner.is_zero(id)
     }
 
     fn free(&mut self, ids: &[u32]) {
-        for id in ids {
-            let queues = std::mem::take(&mut self.queues[*id as usize]);
-            self.held_bytes -= queues.iter().flatten().map(Self::bytes_of).sum::<usize>();
+        for queues in &mut self.queues {
+            let freed = ids.iter().flat_map(|id| std::mem::take(&mut queues[*id as usize]));
+            self.held_bytes -= freed.map(|entry| Self::bytes_of(&entry)).sum::<usize>();
         }
         self.inner.free(ids);
     }
 
     fn state_columns(&self) -> usize {
-        4 + self.inner.state_columns()
+        2 * self.queues.len() + self.inner.state_columns()
     }
 
     fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
         let mut state = Vec::new();
-        for queue in [WAITING, INSIDE] {
-            let queues = || ids.iter().map(|id| &self.queues[*id as usize][queue]);
+        for queues in &self.queues {
+            let queues = || ids.iter().map(|id| &queues[*id as usize]);
             let values = self.values.array(queues().flatten().map(|(_, value)| value.as_ref()))?;
             let positions = queues().flatten().map(|(position, _)| *position).collect();
             state.extend(lists(queues().map(VecDeque::len).collect(), values, positions));
@@ -161,14 +205,16 @@ impl<V: Values> Column for Framed<V> {
     }
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
-        for queue in [WAITING, INSIDE] {
+        for queue in 0..self.queues.len() {
             let (values, positions, groups) = unlist(ids, &state[2 * queue..])?;
             self.push(queue, &groups, values, positions.values(), None)?;
         }
-        self.inner.restore(ids, &state[4..])
+        self.inner.restore(ids, &state[2 * self.queues.len()..])
     }
 
     fn memory_bytes(&self) -> usize {
-        self.queues.memory_bytes() + self.held_bytes + self.inner.memory_bytes()
+        self.queues.iter().map(Pages::memory_bytes).sum::<usize>()
+            + self.held_bytes
+            + self.inner.memory_bytes()
     }
 }

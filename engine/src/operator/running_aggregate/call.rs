@@ -53,7 +53,8 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn new(spec: &RunningCall, input: &SchemaRef) -> Result<Self> {
-        let (mut call, slides) = (spec.aggregate.clone(), spec.frame.start.is_some());
+        let mut call = spec.aggregate.clone();
+        let slides = spec.frame.start.is_some() || spec.frame.fallback().is_some();
         if slides && !call.distinct && goes_by_order(&call.function, false) {
             let number = expressions::Column::new(super::NUMBER, input.fields().len() - 1);
             call.order_by = vec![PhysicalSortExpr::new_default(Arc::new(number))];
@@ -61,7 +62,7 @@ impl Call {
         let aggregate = Arc::new(Aggregate::new(&call, input)?);
         let mode = if slides { ChangelogMode::Retract } else { ChangelogMode::AppendOnly };
         let mut column = column(&call, &aggregate, input, mode)?;
-        let is_framed = slides || spec.frame.end > 0;
+        let is_framed = slides || spec.frame.end.units > 0;
         if is_framed {
             column = framed(column, &aggregate.argument_types(input)?, spec.frame)?;
         }
@@ -100,7 +101,7 @@ impl Call {
         let Some(default) = &self.spec.default else { return Ok(results) };
         let default = default.to_scalar().map_err(|error| self.aggregate.failed(error))?;
         let is_early = BooleanArray::from_unary(positions.as_primitive::<Int64Type>(), |number| {
-            number <= self.spec.frame.end
+            number <= self.spec.frame.end.units
         });
         zip(&is_early, &default, &results).map_err(failed)
     }

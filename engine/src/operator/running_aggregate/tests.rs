@@ -1,9 +1,13 @@
+use chrono::{DateTime, Months};
 use datafusion::functions_aggregate::min_max::max_udaf;
 use datafusion::functions_aggregate::sum::sum_udaf;
 use proptest::prelude::*;
 
-use crate::graph::{OperatorSpec, RunningAggregateSpec, RunningCall, RunningFrame, SortKey};
+use crate::graph::{
+    Distance, OperatorSpec, RunningAggregateSpec, RunningCall, RunningFrame, SortKey,
+};
 use crate::operator::testing::{Harness, call};
+use crate::time::DAY_MS;
 
 fn sum_and_max(frame: RunningFrame) -> Harness {
     let calls = [call("s:int", sum_udaf(), &[("v", 2)]), call("m:int", max_udaf(), &[("v", 2)])];
@@ -21,7 +25,7 @@ fn sum_and_max(frame: RunningFrame) -> Harness {
 
 #[test]
 fn a_row_waits_for_its_peers_and_is_late_after_them() {
-    let mut test = sum_and_max(RunningFrame { is_range: true, start: None, end: 0 });
+    let mut test = sum_and_max(RunningFrame { is_range: true, start: None, end: 0.into() });
     test.rows("+ 1 20 2\n+ 1 10 1\n+ 1 ~ 9");
     assert_eq!(test.watermark(20), 19);
     test.expect("+ 1 10 1 1 1");
@@ -40,8 +44,10 @@ fn expected(rows: &[(i64, i64, i64)], frame: RunningFrame) -> String {
     rows.sort_unstable();
     let line = |(index, (key, time, value)): (usize, &(i64, i64, i64))| {
         let inside = rows.iter().enumerate().filter(|(other, row)| {
-            let distance = if frame.is_range { time - row.1 } else { index as i64 - *other as i64 };
-            row.0 == *key && (frame.end..=frame.start.unwrap_or(i64::MAX)).contains(&distance)
+            let (own, other) =
+                if frame.is_range { (*time, row.1) } else { (index as i64, *other as i64) };
+            let first = frame.start.map_or(i64::MIN, |start| before(own, start));
+            row.0 == *key && (first..=before(own, frame.end)).contains(&other)
         });
         let values = inside.map(|(_, row)| row.2);
         let results = values.clone().max().map(|max| format!("{} {max}", values.sum::<i64>()));
@@ -50,29 +56,57 @@ fn expected(rows: &[(i64, i64, i64)], frame: RunningFrame) -> String {
     rows.iter().enumerate().map(line).collect()
 }
 
+fn before(position: i64, Distance { months, units, .. }: Distance) -> i64 {
+    let time = DateTime::from_timestamp_millis(position).unwrap() - Months::new(months as u32);
+    time.timestamp_millis() - units
+}
+
+/// Key, how far the row is ahead of the watermark, value, and what happens then.
+type Step = (i64, i64, i64, i32);
+
+fn steps(count: usize) -> impl Strategy<Value = Vec<Step>> {
+    prop::collection::vec((0..3_i64, 0..4_i64, 0..99_i64, 0..6), 0..count)
+}
+
+/// Runs rows whose times `time` says of numbers that rise.
+fn check(frame: RunningFrame, steps: Vec<Step>, time: impl Fn(i64) -> i64) {
+    let (mut test, mut rows, mut found) = (sum_and_max(frame), Vec::new(), Vec::new());
+    for (step, (key, ahead, value, then)) in (0..).zip(steps) {
+        rows.push((key, time(step / 3 + ahead), value));
+        test.rows(&format!("+ {key} {} {value}", time(step / 3 + ahead)));
+        if then < 2 {
+            test.watermark(time(step / 3));
+            found.extend(test.lines());
+            let state = test.snapshot();
+            test = if then == 0 { test.restored(&state, 0, 1) } else { test };
+        }
+    }
+    test.end(0);
+    found.extend(test.lines());
+    let mut expected: Vec<String> = expected(&rows, frame).lines().map(Into::into).collect();
+    found.sort();
+    expected.sort();
+    assert_eq!(found, expected);
+}
+
 proptest! {
     #[test]
     fn results_are_those_of_the_frames_whatever_the_order_and_the_restores(
-        steps in prop::collection::vec((0..3_i64, 0..4_i64, 0..99_i64, 0..6), 0..50),
+        steps in steps(50),
         (is_range, length, end) in (any::<bool>(), prop::option::of(0..5_i64), 0..3_i64),
     ) {
-        let frame = RunningFrame { is_range, start: length.map(|length| end + length), end };
-        let (mut test, mut rows, mut found) = (sum_and_max(frame), Vec::new(), Vec::new());
-        for (step, (key, ahead, value, then)) in (0..).zip(steps) {
-            rows.push((key, step / 3 + ahead, value));
-            test.rows(&format!("+ {key} {} {value}", step / 3 + ahead));
-            if then < 2 {
-                test.watermark(step / 3);
-                found.extend(test.lines());
-                let state = test.snapshot();
-                test = if then == 0 { test.restored(&state, 0, 1) } else { test };
-            }
-        }
-        test.end(0);
-        found.extend(test.lines());
-        let mut expected: Vec<String> = expected(&rows, frame).lines().map(Into::into).collect();
-        found.sort();
-        expected.sort();
-        prop_assert_eq!(found, expected);
+        let start = length.map(|length| (end + length).into());
+        check(RunningFrame { is_range, start, end: end.into() }, steps, |time| time);
+    }
+
+    #[test]
+    fn frames_of_months_fall_back_where_months_end(
+        steps in steps(100),
+        (start, end) in (prop::option::of((0..3_i64, 0..2_i64)), (0..2_i64, 0..2_i64)),
+    ) {
+        let distance = |(months, far)| Distance { months, units: far * 29 * DAY_MS, units_per_day: DAY_MS };
+        let frame = RunningFrame { is_range: true, start: start.map(distance), end: distance(end) };
+        // Times in the last days of January, February and March.
+        check(frame, steps, |at| (26 + at / 12 * 30) * DAY_MS + at % 12 * DAY_MS / 12 * 5);
     }
 }

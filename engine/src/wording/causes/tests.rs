@@ -43,10 +43,6 @@ const STATEMENTS: &[(&str, &str)] = &[
         "SELECT APPROX_PERCENTILE_CONT(c, 2) FROM (VALUES (1)) AS t(c)",
         "a percentile is from 0 to 1, not 2",
     ),
-    (
-        "SELECT BIT_AND(c) OVER (ORDER BY c ROWS 1 PRECEDING) FROM (VALUES (1)) AS t(c)",
-        "BIT_AND over a frame whose start moves is supported only in streaming mode and in the order of a time attribute",
-    ),
     ("SELECT MAKE_DATE(2024, 13, 1)", "there is no month '13'"),
     (
         "SELECT DIGEST('a', c) FROM (VALUES ('md5')) AS t(c)",
