@@ -171,6 +171,8 @@ pub struct Trigger {
     pub epoch: Epoch,
     /// The newest one that `head` names: workers need not keep the committables that it covers.
     pub committed: Epoch,
+    /// Whether all state is written anew, as for a savepoint.
+    pub is_full: bool,
 }
 
 /// What one worker hands in for a checkpoint, on behalf of all its tasks of the job.

@@ -163,9 +163,11 @@ impl Lane {
         self.client()?.start(timed(StartRequest { attempt })).await.map(drop)
     }
 
-    async fn trigger(&mut self, Trigger { epoch, committed }: Trigger) -> Result<(), Status> {
+    async fn trigger(&mut self, trigger: Trigger) -> Result<(), Status> {
+        let Trigger { epoch, committed, is_full: full } = trigger;
         let attempt = Some(self.wire_attempt());
-        let request = TriggerCheckpointRequest { attempt, epoch: epoch.0, committed: committed.0 };
+        let request =
+            TriggerCheckpointRequest { attempt, epoch: epoch.0, committed: committed.0, full };
         self.client()?.trigger_checkpoint(timed(request)).await.map(drop)
     }
 

@@ -83,6 +83,18 @@ impl DeltaChain {
         Ok(self.files.iter().map(|file| file.reference.clone()).chain(inline).collect())
     }
 
+    /// Writes what stands of the chain anew and returns that, from which the chain goes on.
+    ///
+    /// # Errors
+    /// `Storage`; the chain is as it was.
+    pub(super) async fn rewrite(&mut self, writer: &mut PartWriter) -> Result<Vec<StateReference>> {
+        self.compaction = None;
+        self.files = merge_files(&self.files, self.unwritten.clone(), true, writer).await?;
+        self.unwritten.clear();
+        self.compacted_bytes = self.files.iter().map(|file| file.row_bytes).sum();
+        Ok(self.files.iter().map(|file| file.reference.clone()).collect())
+    }
+
     async fn take_merged(&mut self, Compaction { of, merged, .. }: Compaction) {
         match merged.await {
             Ok(Ok(files)) => {
@@ -102,9 +114,11 @@ impl DeltaChain {
         if self.compaction.is_none() {
             let of = self.first_due(held_bytes)?..self.files.len();
             let prefix = format!("{}merged-", writer.prefix);
-            let writer = PartWriter::new(Arc::clone(&writer.store), prefix.clone());
-            let merged =
-                tokio::spawn(merge_files(self.files[of.clone()].to_vec(), of.start == 0, writer));
+            let mut writer = PartWriter::new(Arc::clone(&writer.store), prefix.clone());
+            let (files, is_first) = (self.files[of.clone()].to_vec(), of.start == 0);
+            let merged = tokio::spawn(async move {
+                merge_files(&files, Vec::new(), is_first, &mut writer).await
+            });
             self.compaction =
                 Some(Compaction { of, prefix, merged: AbortOnDropHandle::new(merged) });
         }
@@ -144,23 +158,27 @@ fn behind_tombstones(merger: Merger, standing: StateTables, is_first: bool) -> R
     Ok(tables)
 }
 
-/// Writes what stands of files anew, holding about two of them at a time.
+/// Writes what stands of files and of the deltas behind them anew, holding about two files at a time.
 async fn merge_files(
-    files: Vec<File>,
+    files: &[File],
+    newest: StateTables,
     is_first: bool,
-    mut writer: PartWriter,
+    writer: &mut PartWriter,
 ) -> Result<Vec<File>> {
-    let (mut merger, mut standing, mut merged) = (Merger::default(), Vec::new(), Vec::new());
+    let (mut merger, mut merged) = (Merger::default(), Vec::new());
+    let mut standing = merger.older(newest)?;
     for file in files.iter().rev() {
         let tables = state_files::read(&*writer.store, &file.reference, &Selection::all()).await?;
         standing.splice(..0, merger.older(tables)?);
         if bytes_of(&standing) >= PART_BYTES {
-            merged.push(write_file(gather(std::mem::take(&mut standing))?, &mut writer).await?);
+            merged.push(write_file(gather(std::mem::take(&mut standing))?, writer).await?);
         }
         tokio::task::yield_now().await;
     }
     let oldest = behind_tombstones(merger, standing, is_first)?;
-    merged.push(write_file(oldest, &mut writer).await?);
+    if !oldest.is_empty() {
+        merged.push(write_file(oldest, writer).await?);
+    }
     merged.reverse();
     Ok(merged)
 }
@@ -247,6 +265,27 @@ mod tests {
             failures > 0 && firsts.contains(&0) && firsts.iter().any(|first| *first > 0),
             "{firsts:?}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_rewritten_chain_has_only_new_files_and_nothing_void() {
+        let (store, mut random) = (Arc::new(LossyStore::default()), StdRng::seed_from_u64(2));
+        let (mut chain, mut values) = (DeltaChain::default(), BTreeMap::new());
+        for epoch in 0..40 {
+            let mut writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
+            let mut state =
+                chain.append(change(&mut values, &mut random), &mut writer).await.unwrap();
+            if epoch % 5 == 4 {
+                store.doom(&[Fate::Lost]);
+                chain.rewrite(&mut writer).await.unwrap_err();
+                state = chain.rewrite(&mut writer).await.unwrap();
+                let is_own = |it: &StateReference| matches!(&it.location, Some(Location::Path(path)) if path.starts_with(&writer.prefix));
+                assert!(state.iter().all(is_own), "{state:?}");
+                assert_eq!(chain.compacted_bytes, 16 * values.len());
+            }
+            chain.compact(0, &writer);
+            assert!(restored(&store, &state).await.into_iter().eq(values.clone()), "at {epoch}");
+        }
     }
 
     #[tokio::test]

@@ -73,7 +73,11 @@ impl worker_server::Worker for Worker {
         request: Request<proto::TriggerCheckpointRequest>,
     ) -> Result<Response<proto::TriggerCheckpointReply>, Status> {
         let request = request.into_inner();
-        let trigger = Trigger { epoch: Epoch(request.epoch), committed: Epoch(request.committed) };
+        let trigger = Trigger {
+            epoch: Epoch(request.epoch),
+            committed: Epoch(request.committed),
+            is_full: request.full,
+        };
         self.commanded(request.attempt.as_ref())?.trigger(trigger);
         Ok(Response::new(proto::TriggerCheckpointReply {}))
     }

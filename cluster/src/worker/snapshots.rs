@@ -1,6 +1,6 @@
 //! Gathers the snapshots of all tasks of an attempt on this worker. Does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ use crate::job::Trigger;
 #[derive(Debug, Default)]
 pub(super) struct Gathered {
     pub(super) tables: StateTables,
+    /// Whether the checkpoint is to share no file with those before it.
+    pub(super) is_full: bool,
     /// What the operators hold, in bytes.
     pub(super) held_bytes: usize,
     pub(super) splits: BTreeMap<OperatorId, Vec<SplitState>>,
@@ -43,8 +45,8 @@ impl Gathered {
 pub(super) struct Snapshots {
     graph: Arc<JobGraph>,
     tasks: BTreeMap<TaskId, Pending>,
-    /// Checkpoints that were asked for.
-    triggered: BTreeSet<Epoch>,
+    /// Checkpoints that were asked for and are not reported yet.
+    triggered: BTreeMap<Epoch, Trigger>,
     reported: Epoch,
 }
 
@@ -80,14 +82,14 @@ impl Snapshots {
         Self {
             graph: Arc::clone(graph),
             tasks,
-            triggered: BTreeSet::new(),
+            triggered: BTreeMap::new(),
             reported: Epoch::default(),
         }
     }
 
     /// Notes that a checkpoint is wanted: tasks that have finished need no barrier for it.
     pub(super) fn trigger(&mut self, trigger: Trigger) {
-        self.triggered.insert(trigger.epoch);
+        self.triggered.insert(trigger.epoch, trigger);
         for pending in self.tasks.values_mut() {
             pending.committables.retain(|(epoch, _)| *epoch > trigger.committed);
         }
@@ -116,25 +118,22 @@ impl Snapshots {
         pending.last = committables;
     }
 
-    /// Returns the next checkpoint that all tasks have passed, each once.
+    /// Returns the next checkpoint that all tasks have passed, each once. Barriers of other workers may come before
+    /// the trigger does, which says what kind of checkpoint it is.
     pub(super) fn next_complete(&mut self) -> Option<(Epoch, Gathered)> {
-        let epoch = self.complete_epoch()?;
+        let is_complete =
+            |epoch| epoch > self.reported && self.tasks.values().all(|it| it.has(epoch));
+        let Trigger { epoch, is_full, .. } =
+            *self.triggered.values().find(|it| is_complete(it.epoch))?;
         self.reported = epoch;
-        self.triggered.retain(|other| *other > epoch);
-        let mut gathered = Gathered::default();
+        self.triggered.retain(|other, _| *other > epoch);
+        let mut gathered = Gathered { is_full, ..Gathered::default() };
         for (task, pending) in &mut self.tasks {
             if let Some(counts) = pending.give(epoch, &mut gathered) {
                 gathered.counts += counts_of_job(self.graph.stage(task.stage), counts);
             }
         }
         Some((epoch, gathered))
-    }
-
-    fn complete_epoch(&self) -> Option<Epoch> {
-        let taken = self.tasks.values().flat_map(|pending| pending.taken.keys().copied());
-        let wanted =
-            taken.chain(self.triggered.iter().copied()).filter(|epoch| *epoch > self.reported);
-        wanted.filter(|epoch| self.tasks.values().all(|pending| pending.has(*epoch))).min()
     }
 }
 
@@ -211,7 +210,15 @@ mod tests {
 
     /// Asks for a checkpoint, after the one before it was committed.
     fn trigger(snapshots: &mut Snapshots, epoch: u64) {
-        snapshots.trigger(Trigger { epoch: Epoch(epoch), committed: Epoch(epoch - 1) });
+        trigger_after(snapshots, epoch, epoch - 1);
+    }
+
+    fn trigger_after(snapshots: &mut Snapshots, epoch: u64, committed: u64) {
+        snapshots.trigger(Trigger {
+            epoch: Epoch(epoch),
+            committed: Epoch(committed),
+            is_full: false,
+        });
     }
 
     fn pass(snapshots: &mut Snapshots, subtask: usize, epoch: u64, made: &str) {
@@ -257,6 +264,8 @@ mod tests {
         pass(&mut snapshots, 0, 1, "a1");
         finish(&mut snapshots, 0, "a-end");
         pass(&mut snapshots, 1, 1, "b1");
+        check(&mut snapshots, None);
+        trigger(&mut snapshots, 1);
         check(&mut snapshots, Some((1, &["a1", "b1"])));
         trigger(&mut snapshots, 2);
         pass(&mut snapshots, 1, 2, "b2");
@@ -284,9 +293,10 @@ mod tests {
     fn what_was_made_ready_is_reported_until_it_is_committed() {
         let mut snapshots = two_tasks();
         finish(&mut snapshots, 0, "a");
+        trigger(&mut snapshots, 1);
         pass(&mut snapshots, 1, 1, "b1");
         check(&mut snapshots, Some((1, &["a", "b1"])));
-        snapshots.trigger(Trigger { epoch: Epoch(2), committed: Epoch(0) });
+        trigger_after(&mut snapshots, 2, 0);
         pass(&mut snapshots, 1, 2, "b2");
         check(&mut snapshots, Some((2, &["a", "b1", "b2"])));
         trigger(&mut snapshots, 3);
@@ -298,6 +308,7 @@ mod tests {
     fn what_was_made_ready_for_a_checkpoint_that_was_left_out_comes_with_the_next() {
         let mut snapshots = two_tasks();
         pass(&mut snapshots, 0, 1, "a1");
+        trigger_after(&mut snapshots, 2, 0);
         pass(&mut snapshots, 0, 2, "a2");
         pass(&mut snapshots, 1, 2, "b2");
         check(&mut snapshots, Some((2, &["a1", "a2", "b2"])));
@@ -323,6 +334,7 @@ mod tests {
         snapshots.snapshot(task(0), Epoch(1), snapshot("skipped"), Vec::new());
         snapshots.finished(task(0), snapshot("last"), Vec::new());
         for (epoch, expected) in [(2, &["skipped", "last", "last"][..]), (3, &["last"])] {
+            trigger(&mut snapshots, epoch);
             pass(&mut snapshots, 1, epoch, "b");
             let tables = snapshots.next_complete().unwrap().1.tables;
             assert_eq!(tables.iter().map(|(_, table)| &table.name).collect::<Vec<_>>(), expected);

@@ -26,13 +26,14 @@ pub(super) async fn report(
     epoch: Epoch,
     gathered: Gathered,
 ) -> Result<SnapshotReport> {
-    let Gathered { tables, splits, committables, holds, held_bytes, counts, alignment } = gathered;
+    let Gathered { tables, is_full, splits, committables, holds, held_bytes, counts, alignment } =
+        gathered;
     // One part at a time is there twice more: block by block with narrow numbers, and as a file.
     let encoded_bytes = 2 * bytes_of(&tables).min(PART_BYTES);
     let _encoded = holds.first().map(|hold| hold.beside(encoded_bytes)).transpose()?;
     let prefix = prefix_of(attempt, &shared.config.id, epoch);
     let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
-    let (state, reserved, failure) = match write(chain, tables, &mut writer).await {
+    let (state, reserved, failure) = match write(chain, tables, is_full, &mut writer).await {
         Ok(state) => (state, chain.compact(held_bytes, &writer), None),
         // Tasks can do without a checkpoint, and what sinks made ready belongs to the next one.
         Err(error) if error.kind() == ErrorKind::Retry => {
@@ -66,10 +67,14 @@ pub(super) async fn report(
 async fn write(
     chain: &mut DeltaChain,
     tables: StateTables,
+    is_full: bool,
     writer: &mut PartWriter,
 ) -> Result<Vec<StateReference>> {
     let (full, deltas) = tables.into_iter().partition(|(_, table)| table.kind == StateKind::Full);
     let mut state = chain.append(deltas, writer).await?;
+    if is_full {
+        state = chain.rewrite(writer).await?;
+    }
     for part in parts(full) {
         state.push(writer.write(part, true).await?);
     }

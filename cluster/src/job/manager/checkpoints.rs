@@ -46,7 +46,8 @@ impl JobManager {
         let workers = self.members.keys().cloned();
         self.checkpoint =
             Some(Pending::new(epoch, last, self.next_kept, now, workers, self.counts));
-        let trigger = Trigger { epoch, committed: self.committed };
+        let trigger =
+            Trigger { epoch, committed: self.committed, is_full: self.next_kept == Kept::ForGood };
         for worker in self.members.keys() {
             let (generation, attempt) = (self.generation, self.attempt);
             effects.push(Effect::TriggerCheckpoint(worker.clone(), generation, attempt, trigger));

@@ -93,7 +93,7 @@ impl Simulation {
     }
 
     fn snapshot(&mut self, worker: &WorkerId, attempt: (Generation, Attempt), trigger: Trigger) {
-        let Trigger { epoch, committed } = trigger;
+        let Trigger { epoch, committed, .. } = trigger;
         let fails = self.fault();
         let Some(tasks) = self.workers.get_mut(worker) else { return };
         if tasks.attempt != Some(attempt) || tasks.triggered >= epoch {
