@@ -154,8 +154,11 @@ impl Cluster {
 
     async fn trigger(&mut self, attempt: u32, epoch: u64) {
         for client in &mut self.clients {
-            let request =
-                proto::TriggerCheckpointRequest { attempt: Some(id(attempt)), epoch, ..Default::default() };
+            let request = proto::TriggerCheckpointRequest {
+                attempt: Some(id(attempt)),
+                epoch,
+                ..Default::default()
+            };
             client.trigger_checkpoint(request).await.unwrap();
         }
     }

@@ -2,6 +2,7 @@
 
 mod changelog_encode;
 mod changelog_join;
+mod changelog_session;
 mod filter;
 mod final_window_aggregate;
 mod group_aggregate;
@@ -27,6 +28,7 @@ use arrow::datatypes::SchemaRef;
 
 pub use self::changelog_encode::ChangelogEncodeSpec;
 pub use self::changelog_join::{ChangelogJoinSpec, Horizon};
+pub use self::changelog_session::ChangelogSessionSpec;
 pub use self::filter::FilterSpec;
 pub use self::final_window_aggregate::FinalWindowAggregateSpec;
 pub use self::group_aggregate::GroupAggregateSpec;
@@ -120,6 +122,8 @@ operators! {
     WindowAssign(WindowSpec),
     /// Appends the window's columns to the rows of sessions once these are over.
     SessionAssign(SessionAssignSpec),
+    /// Does so with the rows that stand after the lines of a changelog.
+    ChangelogSession(ChangelogSessionSpec),
     /// Aggregates per window and key, and emits a window when the watermark passes its end.
     WindowAggregate(WindowAggregateSpec),
     /// Aggregates slices of windows before the exchange, and keeps nothing over a barrier.

@@ -2,6 +2,7 @@
 
 use super::changelog_encode::ChangelogEncode;
 use super::changelog_join::ChangelogJoin;
+use super::changelog_session::ChangelogSession;
 use super::filter::Filter;
 use super::group_aggregate::GroupAggregate;
 use super::interval_join::IntervalJoin;
@@ -40,6 +41,9 @@ pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn O
             Box::new(TransformOperator(ChangelogEncode::new(key, &node.output)))
         }
         OperatorSpec::WindowAssign(window) => Box::new(WindowAssign::new(window, &node.output)?),
+        OperatorSpec::ChangelogSession(spec) => {
+            Box::new(ChangelogSession::new(spec, node, context)?)
+        }
         OperatorSpec::SessionAssign(spec) => Box::new(SessionAssign::new(spec, node, context)?),
         OperatorSpec::LocalWindowAggregate(spec) => {
             Box::new(LocalWindowAggregate::new(&spec.whole, node)?)

@@ -7,6 +7,7 @@ mod aggregate;
 mod build;
 mod changelog_encode;
 mod changelog_join;
+mod changelog_session;
 mod filter;
 mod group_aggregate;
 mod group_changes;

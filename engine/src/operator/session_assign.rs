@@ -1,7 +1,7 @@
 //! The session of each row, as columns.
 
 mod held_rows;
-mod keys;
+pub(super) mod keys;
 
 use std::collections::VecDeque;
 

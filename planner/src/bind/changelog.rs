@@ -9,6 +9,7 @@ use datafusion::logical_expr::{
 use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
+mod sessions;
 mod windows;
 
 pub(super) use self::windows::fire_once;

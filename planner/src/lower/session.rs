@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use datafusion::error::Result;
-use datafusion::logical_expr::WindowFrame;
+use datafusion::logical_expr::{Expr, UserDefinedLogicalNodeCore, WindowFrame};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::{Column, is_not_null, lit};
 use rainstorm_engine::function::session_parts;
 use rainstorm_engine::graph::{
-    ChangelogMode, Emit, OperatorSpec, OverAggregateSpec, OverCall, SessionAssignSpec,
+    ChangelogMode, ChangelogSessionSpec, Emit, OperatorSpec, OverAggregateSpec, OverCall,
+    SessionAssignSpec,
 };
 
 use super::Lowering;
@@ -23,6 +24,9 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
+        if session.is_of_lines {
+            return self.sessions_of_lines(session, below);
+        }
         let by_time = [session.time.clone().sort(true, true)];
         let Ordered { mut input, keys, order_by } = self.ordered(below, &session.keys, &by_time)?;
         let (time, gap_ms, changes) = (order_by[0].column, session.gap_ms, node.properties.changes);
@@ -49,6 +53,33 @@ impl Lowering<'_> {
             emit: if changes == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
         });
         self.append_by_keys(input, &keys, spec, &window_fields(), changes)
+    }
+
+    fn sessions_of_lines(
+        &mut self,
+        session: &SessionTable,
+        below: &Derived<'_>,
+    ) -> Result<Relation> {
+        let weight = below.plan.schema().iter().last().map(Expr::from);
+        let wanted: Vec<_> = std::iter::once(session.time.clone())
+            .chain(weight)
+            .map(|it| it.sort(true, true))
+            .collect();
+        let Ordered { input, keys, order_by } = self.ordered(below, &session.keys, &wanted)?;
+        let sessions = SessionAssignSpec {
+            keys: keys.clone(),
+            time: order_by[0].column,
+            gap_ms: session.gap_ms,
+        };
+        let spec = ChangelogSessionSpec { sessions, weight: order_by[1].column };
+        let added = &session.schema().fields()[below.plan.schema().fields().len()..];
+        self.append_by_keys(
+            input,
+            &keys,
+            OperatorSpec::ChangelogSession(spec),
+            added,
+            ChangelogMode::AppendOnly,
+        )
     }
 }
 

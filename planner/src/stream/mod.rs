@@ -33,8 +33,8 @@ pub(crate) use over::{Running, goes_by_arrival, is_arrival};
 pub(crate) use property::{
     Domain, OutputWatermark, Properties, Results, State, TimeColumn, WindowPart,
 };
-pub(crate) use rules::unaliased;
-pub(crate) use session::SessionTable;
+pub(crate) use rules::{column_of, unaliased};
+pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;
 pub(crate) use top_n::TopN;
 

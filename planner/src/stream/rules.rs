@@ -102,7 +102,7 @@ fn projected(exprs: &[Expr], schema: &DFSchema, input: &Properties) -> Propertie
 }
 
 /// Returns the column that an expression is, under whatever name.
-pub(super) fn column_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
+pub(crate) fn column_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     match unaliased(expr) {
         Expr::Column(column) => schema.maybe_index_of_column(column),
         _ => None,

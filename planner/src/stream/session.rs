@@ -3,19 +3,25 @@
 use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
+use std::sync::Arc;
 
+use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use datafusion::common::{DFSchemaRef, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
+use rainstorm_engine::graph::Window;
 use rainstorm_engine::wording::describe_ms;
 
-use super::nodes::{Node, WINDOW_COLUMNS, with_window_columns};
+use super::nodes::{Node, with_window_columns};
 use super::over::recomputed;
 use super::property::{
     Cut, Domain, OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowKind,
     WindowPart,
 };
 use super::rules::{column_of, only};
+
+/// The last column of sessions of lines.
+pub(crate) const FIRED_AT: &str = "time of the firing";
 
 /// Rows with the start, the end and the time of their session.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -26,6 +32,8 @@ pub(crate) struct SessionTable {
     /// The event time's column.
     pub(crate) time: Expr,
     pub(crate) gap_ms: i64,
+    /// Whether the input is the lines of a changelog, with their weights as its last column.
+    pub(crate) is_of_lines: bool,
     schema: DFSchemaRef,
 }
 
@@ -37,7 +45,16 @@ impl SessionTable {
         gap_ms: i64,
     ) -> Result<Self> {
         let schema = with_window_columns(input.schema())?;
-        Ok(Self { input, keys, time, gap_ms, schema })
+        Ok(Self { input, keys, time, gap_ms, is_of_lines: false, schema })
+    }
+
+    /// Cuts the same sessions of the rows that stand after these lines.
+    pub(crate) fn of_lines(&self, lines: LogicalPlan) -> Result<Self> {
+        let fired_at =
+            Field::new(FIRED_AT, DataType::Timestamp(TimeUnit::Millisecond, None), false);
+        let schema = with_window_columns(lines.schema())?
+            .join(&Schema::new([Arc::new(fired_at)]).try_into()?)?;
+        Ok(Self { input: lines, is_of_lines: true, schema: Arc::new(schema), ..self.clone() })
     }
 }
 
@@ -53,7 +70,14 @@ impl Node for SessionTable {
         let window = RowWindow { kind, number: input.next_window(), over: None };
         // Rows wait until their session is over, so that other times are behind the watermark.
         let mut times = vec![None; input.times.len()];
-        times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
+        if self.is_of_lines {
+            // Whoever groups by it has a window that is over with that millisecond.
+            let instant = Cut::Even(Window::Tumble { size_ms: 1, offset_ms: 0 });
+            let instant = RowWindow { kind: WindowKind { window: instant, domain }, ..window };
+            times.extend([None, None, None, Some(TimeColumn::Window(WindowPart::Time, instant))]);
+        } else {
+            times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
+        }
         let watermark =
             input.watermark.domain().map_or(OutputWatermark::None, OutputWatermark::Delayed);
         Ok(Properties { times, watermark, waits: true, state: State::OpenWindows, ..input.clone() })
@@ -106,11 +130,16 @@ impl UserDefinedLogicalNodeCore for SessionTable {
         let input = inputs.pop().filter(|_| inputs.is_empty() && !exprs.is_empty());
         let Some(input) = input else { return plan_err!("sessions of one input, by a time") };
         let time = exprs.remove(0);
-        Self::try_new(input, exprs, time, self.gap_ms)
+        let table = Self::try_new(input.clone(), exprs, time, self.gap_ms)?;
+        if self.is_of_lines { table.of_lines(input) } else { Ok(table) }
     }
 
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
-        let columns = self.schema.fields().len() - WINDOW_COLUMNS.len();
+        let columns = self.input.schema().fields().len();
+        if self.is_of_lines {
+            // All columns tell which row is taken back.
+            return Some(vec![(0..columns).collect()]);
+        }
         Some(vec![output_columns.iter().copied().filter(|column| *column < columns).collect()])
     }
 }

@@ -27,7 +27,7 @@ const VERSION: u16 = 1;
 ///
 /// Such a row could still join one that later rows have opened. So a key that is new may be any that its key group has
 /// forgotten, and begins with the latest end of these.
-pub(super) struct SessionKeys {
+pub(in crate::operator) struct SessionKeys {
     table: KeyedTable,
     gap_ms: i64,
     /// The first open session of each key.
@@ -41,14 +41,14 @@ pub(super) struct SessionKeys {
 }
 
 impl SessionKeys {
-    pub(super) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
+    pub(crate) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
         let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
         let (first, fired, due, forgotten) = Default::default();
         Ok(Self { table, gap_ms, first, fired, due, forgotten, key_group_count })
     }
 
     /// Returns the ids of the keys of rows.
-    pub(super) fn intern(
+    pub(crate) fn intern(
         &mut self,
         rows: usize,
         keys: &[ArrayRef],
@@ -63,7 +63,7 @@ impl SessionKeys {
 
     /// Tells whether a session of a key, which has this hash, may have fired that ends at a time or later.
     #[inline]
-    pub(super) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
+    pub(crate) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
         if self.is_unused(id)
             && let Some(end) = self.forgotten.get(&key_group(hash, self.key_group_count))
         {
@@ -77,14 +77,23 @@ impl SessionKeys {
     }
 
     /// Notes that a session has fired.
-    pub(super) fn fire(&mut self, id: u32, end: TimestampMs) {
+    pub(crate) fn fire(&mut self, id: u32, end: TimestampMs) {
         self.fired[id as usize] = self.fired[id as usize].max(Some(end));
         self.table.mark(&[id]);
         self.due.set(end.saturating_add(self.gap_ms), id);
     }
 
+    /// Notes whether a key has rows, for one who does not list its sessions here.
+    pub(crate) fn set_open(&mut self, id: u32, is_open: bool) {
+        let was_open =
+            std::mem::replace(&mut self.first[id as usize], if is_open { 0 } else { NONE }) != NONE;
+        if let Some(end) = self.fired[id as usize].filter(|_| was_open && !is_open) {
+            self.due.set(end.saturating_add(self.gap_ms), id);
+        }
+    }
+
     /// Forgets the keys whose last session is long over.
-    pub(super) fn forget(&mut self, passed: TimestampMs) {
+    pub(crate) fn forget(&mut self, passed: TimestampMs) {
         for id in self.due.take_due(passed) {
             let is_old = |end: &mut TimestampMs| end.saturating_add(self.gap_ms) <= passed;
             if self.first[id as usize] == NONE
@@ -99,7 +108,7 @@ impl SessionKeys {
     }
 
     /// Forgets those of these keys whose rows were all left out.
-    pub(super) fn free_unused(&mut self, ids: &[u32]) {
+    pub(crate) fn free_unused(&mut self, ids: &[u32]) {
         for id in ids {
             if self.is_unused(*id) {
                 self.table.free(*id);
@@ -108,7 +117,7 @@ impl SessionKeys {
     }
 
     /// Writes the ends that have changed. Open sessions follow from their rows.
-    pub(super) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
+    pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
         let groups: Vec<u16> = self.forgotten.keys().copied().collect();
         let columns: Vec<ArrayRef> = vec![
             Arc::new(Int64Array::from_iter_values(groups.iter().copied().map(i64::from))),
@@ -126,7 +135,7 @@ impl SessionKeys {
         self.table.save(&ids, part(columns, ids.len())?, key_groups, writer)
     }
 
-    pub(super) fn restore(&mut self, state: &StateReader) -> Result<()> {
+    pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.keyed(FORGOTTEN, VERSION)? {
             let (groups, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
             let groups = groups.values().iter().map(|group| *group as u16);
@@ -145,7 +154,7 @@ impl SessionKeys {
     }
 
     /// Returns an estimate of the bytes that it holds.
-    pub(super) fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         self.table.memory_bytes()
             + self.first.memory_bytes()
             + self.fired.memory_bytes()

@@ -5,7 +5,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::function::Registry;
 
-use super::{COPIES, standing};
+use super::{COPIES, sessions, standing};
 use crate::stream::{
     TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
 };
@@ -20,14 +20,13 @@ const WEIGHT: &str = "weight of the change";
 /// None of its own.
 pub(in crate::bind) fn fire_once(plan: LogicalPlan, functions: &Registry) -> Result<LogicalPlan> {
     let plan = walk(plan, &[&|plan| of_window(plan, functions)], &[])?;
-    walk(plan, &[&without_watermark], &[])
+    walk(sessions::fire_once(plan)?, &[&without_watermark], &[])
 }
 
 fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
     if let Some(table) = node_of::<WindowTable>(&plan)
-        && let Some(Expr::Column(time)) = &table.time
-        && let Some(lines) = lines(&table.input)?
-        && time_of(&lines, time)? == Some(TimeColumn::Event)
+        && let Some(time) = &table.time
+        && let Some(lines) = timed_lines(&table.input, time)?
     {
         let lines = plan_of(WindowTable::try_new(lines, table.window, table.time.clone())?);
         let row = plan.schema().iter().map(Expr::from).collect();
@@ -45,6 +44,12 @@ fn without_watermark(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         }
         _ => Transformed::no(plan),
     })
+}
+
+/// Returns the [`lines`] of a plan, where this is their event time.
+pub(super) fn timed_lines(plan: &LogicalPlan, time: &Expr) -> Result<Option<LogicalPlan>> {
+    let (Expr::Column(time), Some(lines)) = (time, lines(plan)?) else { return Ok(None) };
+    Ok((time_of(&lines, time)? == Some(TimeColumn::Event)).then_some(lines))
 }
 
 /// Returns the changes of a plan's rows with their weights, where each comes of one line of a changelog.

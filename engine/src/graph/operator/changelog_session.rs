@@ -1,0 +1,41 @@
+//! Sessions of rows that come and go.
+
+use arrow::datatypes::SchemaRef;
+
+use super::SessionAssignSpec;
+use crate::Result;
+use crate::graph::check::{check_appended, check_columns};
+use crate::graph::fields::fields;
+use crate::graph::{Facts, OperatorNode, Spec};
+
+/// Input: the lines of a changelog. Output columns: those of the input, then `window_start`, `window_end`,
+/// `window_time` and the time at which the session was found to be over, which alone is above the watermark.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangelogSessionSpec {
+    /// How sessions are cut.
+    pub sessions: SessionAssignSpec,
+    /// Index of the BIGINT that is 1 where a row comes and -1 where it goes; in the output it is 1.
+    pub weight: usize,
+}
+
+fields!(ChangelogSessionSpec { sessions, weight });
+
+impl Spec for ChangelogSessionSpec {
+    fn facts(&self) -> Facts {
+        Facts::keeping("ChangelogSession", "rows of open windows", &self.sessions.keys)
+    }
+
+    fn check(&self, node: &OperatorNode) -> Result<()> {
+        self.sessions.check(node)?;
+        check_columns(&[self.weight], &node.inputs[0], "a weight")?;
+        check_appended(node, 4)
+    }
+
+    fn explain(&self, inputs: &[SchemaRef]) -> String {
+        self.sessions.explain(inputs)
+    }
+
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
+        [vec!["changes".to_owned()], self.sessions.signature(inputs)].concat()
+    }
+}

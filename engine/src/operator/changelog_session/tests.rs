@@ -1,0 +1,103 @@
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::super::testing::Harness;
+use super::*;
+use crate::graph::{OperatorSpec, SessionAssignSpec};
+
+const GAP: i64 = 10;
+
+fn sessions() -> Harness {
+    let sessions = SessionAssignSpec { keys: vec![0], time: 1, gap_ms: GAP };
+    let spec = OperatorSpec::ChangelogSession(ChangelogSessionSpec { sessions, weight: 2 });
+    Harness::new(spec, &["k:int t:ts w:int"], "k:int t:ts w:int ws:ts we:ts wt:ts fired:ts")
+}
+
+#[test]
+fn a_row_that_goes_splits_its_session_also_behind_the_watermark() {
+    let mut test = sessions();
+    test.rows("+ 1 100 1\n+ 1 108 1\n+ 1 116 1\n+ 1 116 1");
+    test.watermark(115);
+    test.rows("+ 1 108 -1");
+    test.expect("");
+    assert_eq!(test.watermark(117), 117);
+    test.expect("+ 1 100 1 100 110 109 116");
+    test.rows("+ 1 100 -1\n+ 1 110 1\n+ 1 ~ 1");
+    test.watermark(126);
+    test.expect("+ 1 116 1 116 126 125 126\n+ 1 116 1 116 126 125 126");
+    let counts = test.operator().counts();
+    assert_eq!((counts.late_rows, counts.untimed_rows), (2, 1));
+}
+
+#[test]
+fn a_retraction_waits_for_its_row_and_keeps_no_session_going() {
+    let mut test = sessions();
+    test.rows("+ 1 100 -1\n+ 2 100 1\n+ 2 105 -1\n+ 3 100 -1");
+    test.watermark(110);
+    test.expect("+ 2 100 1 100 110 109 110");
+    test.rows("+ 1 100 1");
+    test.watermark(i64::MAX);
+    test.expect("");
+    assert_eq!(test.operator().counts().unmatched_retractions, 2);
+}
+
+#[test]
+fn keys_whose_rows_have_gone_or_fired_are_forgotten() {
+    let mut test = sessions();
+    let mut held = Vec::new();
+    for first in (0..300_000).step_by(1000) {
+        let lines = (first..first + 1000)
+            .map(|key| format!("+ {key} {key} 1\n+ {key} {key} {}\n", key % 2 * 2 - 1));
+        test.rows(&lines.collect::<Vec<_>>().concat());
+        test.watermark(first + 999);
+        test.lines();
+        held.push(test.operator().memory_bytes());
+    }
+    let (first, second) = held.split_at(held.len() / 2);
+    assert!(second.iter().max() <= first.iter().max().map(|bytes| bytes * 9 / 8).as_ref());
+}
+
+proptest! {
+    /// The model looks at all rows at every watermark.
+    #[test]
+    fn sessions_are_those_of_the_rows_that_stand_whatever_the_restores(
+        steps in prop::collection::vec((0..2_i64, -9..12_i64, prop::option::of(0..99_usize), 0..5), 0..80),
+    ) {
+        let mut test = sessions();
+        let (mut rows, mut ends) = (Vec::<(i64, i64)>::new(), BTreeMap::new());
+        let last = (0, 0, None, 0);
+        for (step, (key, ahead, goes, then)) in steps.iter().copied().chain([last]).enumerate() {
+            let now = 2 * step as i64;
+            if let Some(index) = goes.filter(|index| index % 2 == 0 && !rows.is_empty()) {
+                let (key, time) = rows.remove(index % rows.len());
+                test.rows(&format!("+ {key} {time} -1"));
+            } else {
+                test.rows(&format!("+ {key} {} 1", now + ahead));
+                rows.extend((ends.get(&key) < Some(&(now + ahead))).then_some((key, now + ahead)));
+            }
+            if then > 1 {
+                continue;
+            }
+            let watermark = if step == steps.len() { i64::MAX } else { now - 1 };
+            test.watermark(watermark);
+            rows.sort_unstable();
+            let mut expected = Vec::new();
+            for session in std::mem::take(&mut rows).chunk_by(|a, b| a.0 == b.0 && b.1 <= a.1 + GAP) {
+                let (start, end) = (session[0].1, session[session.len() - 1].1 + GAP);
+                if end > watermark {
+                    rows.extend(session);
+                } else {
+                    ends.insert(session[0].0, end);
+                    expected.extend(session.iter().map(|(key, time)| format!("+ {key} {time} 1 {start} {end} {}", end - 1)));
+                }
+            }
+            let mut found: Vec<_> = test.lines().iter().map(|it| it.rsplit_once(' ').unwrap().0.to_owned()).collect();
+            found.sort();
+            expected.sort();
+            prop_assert_eq!(found, expected);
+            let state = test.snapshot();
+            test = if then == 0 { test.restored(&state, 0, 1) } else { test };
+        }
+    }
+}

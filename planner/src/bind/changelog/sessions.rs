@@ -1,0 +1,88 @@
+//! Sessions over a changelog that has a watermark.
+//!
+//! Their rows come out once. A retraction may cut off a session whose end is behind the watermark, so their start and
+//! end are no times that anything could wait for; an aggregate of each session waits for the time of its firing instead.
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+
+use super::windows::timed_lines;
+use crate::stream::{
+    FIRED_AT, SessionTable, WINDOW_COLUMNS, WindowTable, column_of, node_of, plan_of,
+};
+use crate::walk::walk;
+
+/// Cuts the lines of such a table into sessions in place of its rows, unless windows stand on sessions: these go on
+/// with updates.
+pub(super) fn fire_once(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let is_session = |plan: &LogicalPlan| Ok(node_of::<SessionTable>(plan).is_some());
+    let stands_on_session = |plan: &LogicalPlan| {
+        let is_window = is_session(plan)? || node_of::<WindowTable>(plan).is_some();
+        Ok(is_window && plan.inputs()[0].exists(is_session)?)
+    };
+    if plan.exists(stands_on_session)? {
+        Ok(plan)
+    } else {
+        walk(plan, &[&of_session, &of_aggregate], &[])
+    }
+}
+
+fn columns(plan: &LogicalPlan) -> Vec<Expr> {
+    plan.schema().iter().map(Expr::from).collect()
+}
+
+fn of_session(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    if let Some(table) = node_of::<SessionTable>(&plan)
+        && let Some(lines) = timed_lines(&table.input, &table.time)?
+    {
+        let sessions = LogicalPlanBuilder::from(plan_of(table.of_lines(lines)?));
+        return sessions.project(columns(&plan))?.build().map(Transformed::yes);
+    }
+    Ok(Transformed::no(plan))
+}
+
+fn of_aggregate(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
+    let is_key = |column| {
+        aggregate
+            .group_expr
+            .iter()
+            .any(|key| column_of(key, aggregate.input.schema()) == Some(column))
+    };
+    if let Some((input, session)) = with_firing(&aggregate.input)?
+        && session.into_iter().all(is_key)
+    {
+        let keys = aggregate.group_expr.iter().cloned().chain([ident(FIRED_AT)]);
+        let groups =
+            LogicalPlanBuilder::from(input).aggregate(keys, aggregate.aggr_expr.clone())?;
+        return groups.project(columns(&plan))?.build().map(Transformed::yes);
+    }
+    Ok(Transformed::no(plan))
+}
+
+/// Returns the rows of such sessions with the time of their firing behind them, and the columns that tell their session.
+fn with_firing(plan: &LogicalPlan) -> Result<Option<(LogicalPlan, Vec<usize>)>> {
+    if let Some(table) = node_of::<SessionTable>(plan) {
+        let bounds = WINDOW_COLUMNS[..2].iter().map(|name| ident(*name));
+        let session =
+            table.keys.iter().cloned().chain(bounds).map(|it| column_of(&it, plan.schema()));
+        let session = session.collect::<Option<Vec<_>>>().filter(|_| table.is_of_lines);
+        return Ok(session.map(|session| (plan.clone(), session)));
+    }
+    let (LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_)) =
+        plan
+    else {
+        return Ok(None);
+    };
+    let (below, exprs) = (plan.inputs()[0], plan.expressions());
+    let Some((input, session)) = with_firing(below)? else { return Ok(None) };
+    if !matches!(plan, LogicalPlan::Projection(_)) {
+        return Ok(Some((plan.with_new_exprs(exprs, vec![input])?, session)));
+    }
+    let place = |column| exprs.iter().position(|it| column_of(it, below.schema()) == Some(column));
+    let Some(session) = session.into_iter().map(place).collect() else { return Ok(None) };
+    let rows =
+        LogicalPlanBuilder::from(input).project(exprs.into_iter().chain([ident(FIRED_AT)]))?;
+    Ok(Some((rows.build()?, session)))
+}
