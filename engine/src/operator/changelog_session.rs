@@ -94,6 +94,21 @@ impl ChangelogSession {
         }
     }
 
+    /// Returns the groups to look at: in the end also those that have nothing but retractions.
+    fn take_due(&mut self, passed: TimestampMs) -> Vec<u32> {
+        let mut due = self.due.take_due(passed);
+        if passed == TimestampMs::MAX {
+            due.extend(0..self.next_end.len() as u32);
+        }
+        due.sort_unstable();
+        due.dedup();
+        due.retain(|id| self.next_end[*id as usize] <= passed);
+        for id in &due {
+            self.next_end[*id as usize] = TimestampMs::MAX;
+        }
+        due
+    }
+
     /// Calls `take` with the rows of groups, about a batch of them at a time.
     fn each_listed(
         &mut self,
@@ -163,13 +178,12 @@ impl ChangelogSession {
         &self,
         rows: &RecordBatch,
         (fired, windows): (&[u32], &[Span]),
-        earliest: TimestampMs,
+        fired_at: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
         let failed = |error| Error::compute("append the sessions of rows", error);
         let rows = take_record_batch(rows, &UInt32Array::from(fired.to_vec())).map_err(failed)?;
-        let fired_at = windows.iter().map(|window| window.end.max(earliest));
-        let fired_at: ArrayRef = Arc::new(TimestampMillisecondArray::from_iter_values(fired_at));
+        let fired_at: ArrayRef = Arc::new(TimestampMillisecondArray::from_value(fired_at, fired.len()));
         let columns = [rows.columns(), &window_columns(windows), &[fired_at]].concat();
         out.push(Batch::insert(RecordBatch::try_new(self.output.clone(), columns).map_err(failed)?))
     }
@@ -203,10 +217,12 @@ impl Operator for ChangelogSession {
             } else if self.keys.has_fired(*key, hashes[row], times.value(row)) {
                 self.counts.late_rows += 1;
             } else {
-                self.rows.add(*id, row, weights.value(row).signum() as i32);
+                let comes = weights.value(row) > 0;
+                self.rows.add(*id, row, if comes { 1 } else { -1 });
                 self.keys.set_open(*key, true);
-                // A session that is cut off here ends here at the earliest.
-                self.look_again(*id, times.value(row));
+                // The session that a retraction cuts off ends at its row at the earliest.
+                let gap_ms = if comes { self.spec.sessions.gap_ms } else { 0 };
+                self.look_again(*id, times.value(row).saturating_add(gap_ms));
             }
         }
         for (id, key) in ids.iter().zip(&keys) {
@@ -219,23 +235,14 @@ impl Operator for ChangelogSession {
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         let earliest = self.passed.for_some().saturating_add(1);
+        let fired_at = earliest.max(if watermark == Watermark::MAX { 0 } else { watermark.0 });
         self.passed.advance(watermark.0);
         let passed = self.passed.for_all();
-        let mut due = self.due.take_due(passed);
-        due.retain(|id| {
-            let next_end = &mut self.next_end[*id as usize];
-            *next_end <= passed && std::mem::replace(next_end, TimestampMs::MAX) != TimestampMs::MAX
-        });
-        if watermark == Watermark::MAX {
-            // Also those that have nothing but retractions.
-            due = (0..self.next_end.len() as u32)
-                .filter(|id| !self.rows.group(*id).is_empty())
-                .collect();
-        }
+        let due = self.take_due(passed);
         self.each_listed(&due, |this, listed, rows| {
             let (fired, windows) = this.close(listed, &rows, passed)?;
             let mut pieces = fired.chunks(TARGET_BATCH_ROWS).zip(windows.chunks(TARGET_BATCH_ROWS));
-            pieces.try_for_each(|piece| this.emit(&rows, piece, earliest, out))
+            pieces.try_for_each(|piece| this.emit(&rows, piece, fired_at, out))
         })?;
         self.rows.tidy(due.into_iter());
         self.keys.forget(passed);

@@ -22,7 +22,7 @@ fn a_row_that_goes_splits_its_session_also_behind_the_watermark() {
     test.rows("+ 1 108 -1");
     test.expect("");
     assert_eq!(test.watermark(117), 117);
-    test.expect("+ 1 100 1 100 110 109 116");
+    test.expect("+ 1 100 1 100 110 109 117");
     test.rows("+ 1 100 -1\n+ 1 110 1\n+ 1 ~ 1");
     test.watermark(126);
     test.expect("+ 1 116 1 116 126 125 126\n+ 1 116 1 116 126 125 126");
