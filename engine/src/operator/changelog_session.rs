@@ -183,7 +183,8 @@ impl ChangelogSession {
     ) -> Result<()> {
         let failed = |error| Error::compute("append the sessions of rows", error);
         let rows = take_record_batch(rows, &UInt32Array::from(fired.to_vec())).map_err(failed)?;
-        let fired_at: ArrayRef = Arc::new(TimestampMillisecondArray::from_value(fired_at, fired.len()));
+        let fired_at: ArrayRef =
+            Arc::new(TimestampMillisecondArray::from_value(fired_at, fired.len()));
         let columns = [rows.columns(), &window_columns(windows), &[fired_at]].concat();
         out.push(Batch::insert(RecordBatch::try_new(self.output.clone(), columns).map_err(failed)?))
     }

@@ -154,12 +154,11 @@ fn steps(
         filters.iter().cloned().partition(|filter| can_fail(filter, &declared));
     let mut conditions: Vec<Expr> = conjunction([first, may_fail].concat()).into_iter().collect();
     let (mut columns, names): (Vec<Expr>, Vec<String>) = outputs.into_iter().unzip();
-    steps.widen(&mut conditions, &mut columns)?;
+    steps.widen(&mut conditions, &mut columns, &[])?;
     for condition in conditions {
-        let read = DFSchema::try_from(Arc::clone(&steps.schema))?;
-        steps.push(OperatorSpec::Filter(super::expr::condition(&condition, &read)?), None);
+        steps.push(OperatorSpec::Filter(super::expr::condition(&condition, &steps.read()?)?), None);
     }
-    steps.widen(&mut columns, &mut [])?;
+    steps.widen(&mut columns, &mut [], &[])?;
     let outputs: Vec<(Expr, String)> = columns.into_iter().zip(names).collect();
     if !outputs.is_empty() {
         steps.project(&outputs)?;
@@ -179,16 +178,27 @@ impl Steps {
         self.steps.push((spec, Arc::clone(&self.schema)));
     }
 
+    /// Returns the columns that the next step reads. It finds them by their names.
+    fn read(&self) -> Result<DFSchema> {
+        let read = DFSchema::try_from(Arc::clone(&self.schema))?;
+        read.check_names()?;
+        Ok(read)
+    }
+
     /// Adds columns for what expressions, and `later` ones, compute alike. What these parts compute
-    /// alike themselves comes before.
-    fn widen(&mut self, exprs: &mut [Expr], later: &mut [Expr]) -> Result<()> {
-        let parts =
-            subexpression::extract(exprs, later, |part, before| self.name_of_part(part, before))?;
+    /// alike themselves comes before, under other names than the `reserved` ones.
+    fn widen(&mut self, exprs: &mut [Expr], later: &mut [Expr], reserved: &[String]) -> Result<()> {
+        let parts = subexpression::extract(exprs, later, |part, before| {
+            Ok(free_name(part_name(part, &self.read()?)?, |name| {
+                let mut planned = before.iter().map(|(_, known)| known).chain(reserved);
+                self.schema.column_with_name(name).is_some() || planned.any(|known| known == name)
+            }))
+        })?;
         if parts.is_empty() {
             return Ok(());
         }
         let (mut parts, names): (Vec<Expr>, Vec<String>) = parts.into_iter().unzip();
-        self.widen(&mut parts, &mut [])?;
+        self.widen(&mut parts, &mut [], &[reserved, &names].concat())?;
         let kept = self.schema.fields().iter().map(|field| {
             (Expr::Column(Column::new_unqualified(field.name())), field.name().clone())
         });
@@ -196,16 +206,8 @@ impl Steps {
         self.project(&outputs)
     }
 
-    fn name_of_part(&self, part: &Expr, before: &[(Expr, String)]) -> Result<String> {
-        let name = part_name(part, &DFSchema::try_from(Arc::clone(&self.schema))?)?;
-        Ok(free_name(name, |name| {
-            self.schema.column_with_name(name).is_some()
-                || before.iter().any(|(_, known)| known == name)
-        }))
-    }
-
     fn project(&mut self, outputs: &[(Expr, String)]) -> Result<()> {
-        let read = DFSchema::try_from(Arc::clone(&self.schema))?;
+        let read = self.read()?;
         let mut layout = Layout::default();
         for (expr, name) in outputs {
             let expr = physical(expr, &read)?;

@@ -176,3 +176,11 @@ fn a_window_does_not_wait_for_a_join_whose_condition_is_never_true() {
         WHERE r.k = l.k AND r.window_start = l.window_start AND r.window_end = l.window_end);";
     check(readings() + query, &["1 x 5", "1 x 7"], &["1 x 5", "1 x 7"]);
 }
+
+/// Seed 9004472: a shared part and one within it began alike, and got one name.
+#[test]
+fn parts_that_begin_alike_are_kept_apart() {
+    let twice = "COALESCE(v, k) + COALESCE(v, k)";
+    let script = readings() + &format!("SELECT {twice} FROM a WHERE {twice} > v + 6;");
+    check(script, &["1 x 14", "1 x 18"], &["1 x 14", "1 x 18"]);
+}

@@ -50,8 +50,13 @@ impl Interpreter<'_> {
             }
             Bound::Interval(interval) => {
                 let marks = |before| self.marks_of(&inputs, before);
+                let counts = (left.len(), right.len());
                 let left = self.in_time(left, marks, |row| row.values[interval.left].ms());
-                (left, self.in_time(right, marks, |row| row.values[interval.right].ms()))
+                let right = self.in_time(right, marks, |row| row.values[interval.right].ms());
+                if counts != (left.len(), right.len()) && self.is_never_met(join) {
+                    self.unclear.set(true);
+                }
+                (left, right)
             }
         }
     }
@@ -138,6 +143,11 @@ impl Interpreter<'_> {
         };
         let (left, right) = (self.rows(&semi.left), self.rows(&semi.right));
         let is_never_met = left.is_empty() || right.is_empty();
+        if right.is_empty() {
+            // The planner may have left the left side alone, whose rows are then late for what stands above.
+            let marks = |before| super::Marks { sure: i64::MIN, ..self.marks(&semi.left, before) };
+            self.in_time(left.clone(), marks, |row| row.values[ends.0].ms().map(|end| end - 1));
+        }
         let (left, right) = self.in_window(&inputs, [left, right], ends, is_never_met);
         let Some((window, ..)) = semi.left.window() else { return Vec::new() };
         let mut out = Vec::new();
