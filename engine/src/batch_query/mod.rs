@@ -3,10 +3,10 @@
 //! Such a query keeps no state over a checkpoint: where it fails, it starts anew. What its
 //! operators hold is counted in the budget of the job, and nothing is written to disk.
 
-mod frames;
 mod memory;
 mod named;
 mod order;
+mod over;
 mod queue;
 mod source;
 mod table;
@@ -151,7 +151,7 @@ async fn start(
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
     let plan = at(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
-    let plan = with_tables(frames::reframed(plan)?, in_order, connectors, skipped_rows)?;
+    let plan = with_tables(over::prepared(plan)?, in_order, connectors, skipped_rows)?;
     let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
     let pool = Arc::new(BudgetPool::new(Arc::clone(memory)));
     let runtime = RuntimeEnvBuilder::new()

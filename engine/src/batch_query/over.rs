@@ -1,0 +1,81 @@
+//! Calls OVER rows, in the form in which DataFusion computes them right.
+
+use std::sync::Arc;
+
+use arrow::compute::SortOptions;
+use arrow::datatypes::FieldRef;
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::logical_expr::expr::{WindowFunction, WindowFunctionParams};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, ident, lit,
+};
+
+use crate::function::Reframed;
+
+/// Makes columns of their keys, and lets calls find their frames themselves where [they have to](Reframed).
+///
+/// Rows that are sorted by `ABS(CASE …)` are not known to be, as the range of the argument is not: DataFusion would
+/// refuse its own plan.
+pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let changed = plan.transform_up_with_subqueries(|node| match &node {
+        LogicalPlan::Window(window) => of_node(window).map(Transformed::yes),
+        _ => Ok(Transformed::no(node)),
+    })?;
+    Ok(changed.data)
+}
+
+fn of_node(window: &Window) -> Result<LogicalPlan> {
+    let columns = |schema: &DFSchema| schema.iter().map(Expr::from).collect::<Vec<_>>();
+    let mut keys: Vec<Expr> = Vec::new();
+    let mut calls =
+        window.window_expr.iter().map(|it| it.clone().unalias_nested().data).collect::<Vec<_>>();
+    for call in &mut calls {
+        let Expr::WindowFunction(call) = call else { continue };
+        let WindowFunctionParams { partition_by, order_by, .. } = &mut call.params;
+        let all = partition_by.iter_mut().chain(order_by.iter_mut().map(|sort| &mut sort.expr));
+        for key in all.filter(|key| !matches!(key, Expr::Column(_) | Expr::Literal(..))) {
+            let place = keys.iter().position(|known| known == key).unwrap_or(keys.len());
+            let computed = std::mem::replace(key, ident(key_name(place)));
+            keys.extend((place == keys.len()).then_some(computed));
+        }
+    }
+    let (mut input, has_keys) = (Arc::clone(&window.input), !keys.is_empty());
+    let results = &window.schema.fields()[input.schema().fields().len()..];
+    if has_keys {
+        let keys = keys.into_iter().enumerate().map(|(place, key)| key.alias(key_name(place)));
+        let all = columns(input.schema()).into_iter().chain(keys).collect();
+        input = Arc::new(LogicalPlan::Projection(Projection::try_new(all, input)?));
+    }
+    let named =
+        |(call, result): (Expr, &FieldRef)| Ok(of_call(call, input.schema())?.alias(result.name()));
+    let calls = calls.into_iter().zip(results).map(named).collect::<Result<_>>()?;
+    let computed = LogicalPlan::Window(Window::try_new(calls, input)?);
+    if !has_keys {
+        return Ok(computed);
+    }
+    Projection::try_new(columns(&window.schema), Arc::new(computed)).map(LogicalPlan::Projection)
+}
+
+fn key_name(place: usize) -> String {
+    format!("key {place} of a window")
+}
+
+fn of_call(expr: Expr, input: &DFSchema) -> Result<Expr> {
+    let Expr::WindowFunction(call) = &expr else { return Ok(expr) };
+    let options = |it: &SortExpr| SortOptions::new(!it.asc, it.nulls_first);
+    let reframed = Reframed {
+        function: call.fun.clone(),
+        distinct: call.params.distinct,
+        frame: call.params.window_frame.clone(),
+        order: call.params.order_by.iter().map(options).collect(),
+        output: expr.to_field(input)?.1,
+    };
+    let Some(fun) = reframed.stand_in() else { return Ok(expr) };
+    let mut params = call.params.clone();
+    params.args.push(params.filter.take().map_or_else(|| lit(true), |filter| *filter));
+    params.args.extend(params.order_by.iter().map(|sort| sort.expr.clone()));
+    params.window_frame = WindowFrame::new(None);
+    Ok(WindowFunction { fun, params }.into())
+}
