@@ -210,7 +210,10 @@ fn aggregated(
     taken: &BooleanArray,
     frames: &[Range<usize>],
 ) -> Result<Vec<ScalarValue>> {
-    let retracts = slides && aggregate.create_sliding_accumulator().is_ok();
+    // BIT_XOR takes rows back, but does not become NULL again without any.
+    let retracts = slides
+        && aggregate.fun().name() != "bit_xor"
+        && aggregate.create_sliding_accumulator().is_ok();
     let fresh = || {
         if retracts {
             aggregate.create_sliding_accumulator()
