@@ -1,6 +1,6 @@
 //! What a checkpoint consists of, and which checkpoints a job has: two JSON objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use rainstorm_engine::connector::{CommitId, Committable, Split, SplitState};
@@ -30,6 +30,9 @@ pub struct Head {
     pub checkpoints: Vec<CheckpointRef>,
     /// Checkpoints that stay until someone drops them.
     pub savepoints: Vec<CheckpointRef>,
+    /// The numbers of savepoints behind which the job has gone back: its tables lack what they had then.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub taken_back: BTreeSet<u64>,
     /// Unique per write, so that its writer finds out whether a write of unknown outcome arrived.
     pub request_id: String,
     /// Tells the job from others of its name: of other clusters, and those that were removed. Empty
@@ -42,6 +45,15 @@ pub struct Head {
 }
 
 impl Head {
+    /// Makes a checkpoint or a savepoint the latest one.
+    pub(super) fn go_back_to(&mut self, from: CheckpointRef) {
+        self.checkpoints.retain(|kept| kept.epoch < from.epoch);
+        self.checkpoints.push(from);
+        let saved = self.savepoints.iter().map(|saved| saved.epoch);
+        self.taken_back =
+            saved.filter(|it| *it > from.epoch || self.taken_back.contains(it)).collect();
+    }
+
     /// Returns the name under which the job writes into tables. Its generations and epochs mean
     /// something only there: another job of the same name counts from 1 as well.
     #[must_use]

@@ -73,6 +73,7 @@ pub(crate) fn check(graph: &JobGraph, head: &Head, manifest: &Manifest) -> Resul
     let failed = |reason: String| {
         Err(Error::Restore { what: format!("checkpoint {}", manifest.checkpoint.epoch), reason })
     };
+    check_not_taken_back(graph, head, manifest.checkpoint.epoch)?;
     let ended = head.checkpoints.last().is_some_and(|checkpoint| checkpoint.last);
     if ended
         && !manifest.checkpoint.last
@@ -86,6 +87,22 @@ pub(crate) fn check(graph: &JobGraph, head: &Head, manifest: &Manifest) -> Resul
         return Ok(());
     }
     failed(format!("it does not fit the query: {}", wrong.join("; ")))
+}
+
+/// Checks that the tables of a job still have what it had written at a savepoint of its own.
+///
+/// # Errors
+/// `Restore`.
+pub(crate) fn check_not_taken_back(graph: &JobGraph, head: &Head, epoch: u64) -> Result<()> {
+    let Some(sink) = tables(graph).next().filter(|_| head.taken_back.contains(&epoch)) else {
+        return Ok(());
+    };
+    let reason = format!(
+        "the job has gone back to an earlier one since, and table '{}' lacks the rows between them; \
+         only a job of another name can start from it",
+        sink.table
+    );
+    Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
 }
 
 /// Reads a savepoint, of whichever job, from which a graph is to start. What its sinks made ready is
@@ -306,6 +323,7 @@ mod tests {
             last_epoch: epoch,
             checkpoints: vec![CheckpointRef { generation: 1, attempt: 1, epoch, last: false }],
             savepoints: vec![],
+            taken_back: [].into(),
             request_id: String::new(),
             line: String::new(),
             attempt: None,

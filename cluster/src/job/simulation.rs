@@ -94,6 +94,7 @@ impl Simulation {
                 last_epoch: 0,
                 checkpoints: vec![],
                 savepoints: vec![],
+                taken_back: [].into(),
                 request_id: String::new(),
                 line: String::new(),
                 attempt: None,

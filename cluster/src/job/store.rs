@@ -139,6 +139,7 @@ impl CheckpointStore {
                 last_epoch: 0,
                 checkpoints: vec![],
                 savepoints: vec![],
+                taken_back: [].into(),
                 request_id: String::new(),
                 line: new_line(),
                 attempt: None,
@@ -148,7 +149,9 @@ impl CheckpointStore {
         // Tables outside of SDFS may know generations that a recovery of the masters has forgotten.
         head.generation = head.generation.max(timeline_start(leader_epoch)) + 1;
         head.leader_epoch = leader_epoch;
-        head.checkpoints.retain(|kept| from.is_none_or(|from| kept.epoch <= from.epoch));
+        if let Some(from) = from {
+            head.go_back_to(from);
+        }
         let current = self.replace(current.as_ref(), head).await?;
         Ok((HeldHead { anew: from.is_none(), ..current }, manifest))
     }

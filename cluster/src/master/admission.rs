@@ -153,6 +153,7 @@ impl ScriptRun {
         let store = self.checkpoints(number);
         let is_own = store.path_of(&saved) == Path::from(path);
         let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
+        restore::check_not_taken_back(&plan.graph, &held.head, saved.epoch)?;
         let fits = restore::check(&plan.graph, &held.head, &store.manifest(&saved).await?).is_ok();
         Ok(fits.then_some(Epoch(saved.epoch)))
     }

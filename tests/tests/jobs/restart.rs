@@ -416,19 +416,21 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
     let testbed = Testbed::start().await;
     let text = |rate| format!("{steps_before}{}", numbers(3000, rate));
     let own = |rate| ExecuteRequest { job_name: "own".into(), ..script(&text(rate)) };
-    let save = async {
-        loop {
-            let request = SavepointRequest { job_id: job.into() };
-            match testbed.cluster.client().savepoint(request).await {
-                Ok(reply) => break reply.into_inner().path,
-                Err(status) => assert!(status.message().contains("no job"), "{status}"),
-            }
+    let save = async || loop {
+        let request = SavepointRequest { job_id: job.into() };
+        match testbed.cluster.client().savepoint(request).await {
+            Ok(reply) => break reply.into_inner().path,
+            Err(status) => assert!(status.message().contains("no job"), "{status}"),
         }
     };
-    let (first, from) = tokio::join!(testbed.run(own(1000)), save);
+    let twice = async { (save().await, save().await) };
+    let (first, (from, later)) = tokio::join!(testbed.run(own(1000)), twice);
     assert!(first.finished, "{first:?}");
     let again = testbed.run(ExecuteRequest { from, ..own(1_000_000) }).await;
     assert!(again.finished, "{again:?}");
+    let forward = testbed.run(ExecuteRequest { from: later, ..own(1_000_000) }).await;
+    let message = forward.failed.expect("refused").message;
+    assert!(message.contains("has gone back to an earlier one"), "{message}");
     testbed.holds_each_once(3000).await;
     testbed.cluster.stop().await;
 }

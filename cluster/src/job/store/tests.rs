@@ -157,6 +157,21 @@ async fn writes_of_unknown_outcome_are_settled_by_reading_back() {
 }
 
 #[tokio::test]
+async fn an_old_savepoint_to_which_a_job_goes_back_is_its_latest_checkpoint() {
+    let store = open(&Arc::default(), "a");
+    let (mut current, _) = claim(&store, 1, None).await.expect("claim");
+    for epoch in 1..=6 {
+        let saved = manifest(1, epoch);
+        store.write_manifest(&saved).await.expect("written");
+        current = store.commit(&current, saved.checkpoint, Kept::ForGood).await.expect("saved");
+    }
+    claim(&store, 1, Some(RestorePoint::Epoch(Epoch(2)))).await.expect("gone back");
+    let (held, restored) = claim(&store, 1, Some(RestorePoint::Latest)).await.expect("failed over");
+    assert_eq!(restored.map(|it| it.checkpoint.epoch), Some(2));
+    assert!(held.head.taken_back.into_iter().eq(3..=6));
+}
+
+#[tokio::test]
 async fn a_savepoint_is_removed_while_its_job_goes_on() {
     let store = open(&Arc::default(), "a");
     let (mut current, _) = claim(&store, 1, None).await.expect("claim");
