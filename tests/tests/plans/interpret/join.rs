@@ -50,13 +50,12 @@ impl Interpreter<'_> {
             }
             Bound::Interval(interval) => {
                 let marks = |before| self.marks_of(&inputs, before);
-                let counts = (left.len(), right.len());
-                let left = self.in_time(left, marks, |row| row.values[interval.left].ms());
-                let right = self.in_time(right, marks, |row| row.values[interval.right].ms());
-                if counts != (left.len(), right.len()) && self.is_never_met(join) {
-                    self.unclear.set(true);
+                if self.is_never_met(join) {
+                    self.doubt_lateness(&join.left, &left, |row| row.values[interval.left].ms());
+                    self.doubt_lateness(&join.right, &right, |row| row.values[interval.right].ms());
                 }
-                (left, right)
+                let left = self.in_time(left, marks, |row| row.values[interval.left].ms());
+                (left, self.in_time(right, marks, |row| row.values[interval.right].ms()))
             }
         }
     }
@@ -69,15 +68,13 @@ impl Interpreter<'_> {
         is_never_met: bool,
     ) -> (Vec<Row>, Vec<Row>) {
         let Some((window, ..)) = inputs[0].window() else { return (left, right) };
-        let counts = (left.len(), right.len());
-        let left = self.in_open_windows(left, inputs, window, ends.0);
-        let right = self.in_open_windows(right, inputs, window, ends.1);
-        // What can have no partner may not be joined at all, and then nothing is late.
-        let is_late = counts != (left.len(), right.len());
-        if is_late && is_never_met {
-            self.unclear.set(true);
+        if is_never_met && !window.processing {
+            let last = |row: &Row, end: usize| row.values[end].ms().map(|end| end - 1);
+            self.doubt_lateness(inputs[0], &left, |row| last(row, ends.0));
+            self.doubt_lateness(inputs[1], &right, |row| last(row, ends.1));
         }
-        (left, right)
+        let left = self.in_open_windows(left, inputs, window, ends.0);
+        (left, self.in_open_windows(right, inputs, window, ends.1))
     }
 
     /// Makes a row of a join's output, `kept` being the row of the side that it certainly is of.
@@ -143,11 +140,6 @@ impl Interpreter<'_> {
         };
         let (left, right) = (self.rows(&semi.left), self.rows(&semi.right));
         let is_never_met = left.is_empty() || right.is_empty();
-        if right.is_empty() {
-            // The planner may have left the left side alone, whose rows are then late for what stands above.
-            let marks = |before| super::Marks { sure: i64::MIN, ..self.marks(&semi.left, before) };
-            self.in_time(left.clone(), marks, |row| row.values[ends.0].ms().map(|end| end - 1));
-        }
         let (left, right) = self.in_window(&inputs, [left, right], ends, is_never_met);
         let Some((window, ..)) = semi.left.window() else { return Vec::new() };
         let mut out = Vec::new();

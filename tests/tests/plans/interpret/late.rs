@@ -22,6 +22,18 @@ impl Interpreter<'_> {
         rows.into_iter().filter(|row| !is_late(row)).collect()
     }
 
+    /// What can have no partner may not be joined at all. Then none of its rows is late for the join, and any that
+    /// are behind their own watermark may be for what stands above.
+    pub(super) fn doubt_lateness(
+        &self,
+        side: &Node,
+        rows: &[Row],
+        last_ms: impl Fn(&Row) -> Option<i64>,
+    ) {
+        let marks = |before| Marks { sure: i64::MIN, ..self.marks(side, before) };
+        self.in_time(rows.to_vec(), marks, last_ms);
+    }
+
     /// Takes out the rows of windows that were over when they came. `end` is their end's column.
     pub(super) fn in_open_windows(
         &self,
