@@ -141,11 +141,15 @@ fn parse_table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
         Err(names) => Expr::CompoundIdentifier(names),
     });
     if parser.parse_keywords(&[Keyword::PARTITION, Keyword::BY]) {
+        let is_listed = parser.consume_token(&Token::LParen);
         let mut parts = vec![*value, Expr::Identifier(parser.parse_identifier()?)];
         // What follows is a call: DESCRIPTOR(…).
         while parser.peek_nth_token(2).token != Token::LParen && parser.consume_token(&Token::Comma)
         {
             parts.push(Expr::Identifier(parser.parse_identifier()?));
+        }
+        if is_listed {
+            parser.expect_token(&Token::RParen)?;
         }
         let value = Box::new(Expr::Tuple(parts));
         let partitioned = Expr::Prefixed { prefix: Ident::new(PARTITION), value };
