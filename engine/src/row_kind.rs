@@ -2,6 +2,7 @@
 
 use arrow::array::{Array, DynComparator, Int8Array, RecordBatch, make_comparator};
 use arrow::compute::SortOptions;
+use datafusion::common::exec_err;
 
 use crate::{Error, Result};
 
@@ -19,6 +20,22 @@ pub enum RowKind {
 }
 
 impl RowKind {
+    /// Reads the kind of a changelog's line.
+    pub(crate) fn of(symbol: Option<&str>) -> datafusion::error::Result<Self> {
+        match symbol {
+            Some("+I") => Ok(Self::Insert),
+            Some("-U") => Ok(Self::UpdateBefore),
+            Some("+U") => Ok(Self::UpdateAfter),
+            Some("-D") => Ok(Self::Delete),
+            other => exec_err!("a change is +I, -U, +U or -D, not {}", other.unwrap_or("NULL")),
+        }
+    }
+
+    /// Tells whether a row comes with it, and does not go.
+    pub(crate) fn adds(self) -> bool {
+        matches!(self, Self::Insert | Self::UpdateAfter)
+    }
+
     /// Returns the two characters that stand for it.
     #[must_use]
     pub fn symbol(self) -> &'static str {

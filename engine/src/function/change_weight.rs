@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::datatypes::DataType;
-use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::scalar::Scalar;
+use crate::row_kind::RowKind;
 
 /// The function that is 1 of `+I` and `+U`, -1 of `-U` and `-D`, and fails of all else.
 pub const CHANGE_WEIGHT: &str = "change_weight";
@@ -18,11 +18,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 fn weights(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let weight = |kind: Option<&str>| match kind {
-        Some("+I" | "+U") => Ok(1_i64),
-        Some("-U" | "-D") => Ok(-1),
-        other => exec_err!("a change is +I, -U, +U or -D, not {}", other.unwrap_or("NULL")),
-    };
+    let weight = |kind| Ok(if RowKind::of(kind)?.adds() { 1_i64 } else { -1 });
     let kinds = args.args[0].to_array(args.number_rows)?;
     Ok(Arc::new(kinds.as_string_view().iter().map(weight).collect::<Result<Int64Array>>()?))
 }

@@ -1,9 +1,10 @@
 //! Sessions of rows that come and go.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, Int64Array, RecordBatch, TimestampMillisecondArray, UInt32Array,
+    Array, ArrayRef, AsArray, RecordBatch, StringViewArray, TimestampMillisecondArray, UInt32Array,
 };
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
@@ -12,11 +13,11 @@ use super::ordered_groups::{Order, OrderedGroups};
 use super::passed::Passed;
 use super::session_assign::keys::SessionKeys;
 use super::window::{Span, milliseconds, window_columns};
-use super::window_slices::numbers;
 use super::{Operator, OperatorContext, Output};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogSessionSpec, OperatorNode, SortKey};
 use crate::hash::hash_columns;
+use crate::row_kind::RowKind;
 use crate::state::pages::{Pages, Place};
 use crate::state::timers::Timers;
 use crate::state::{Counts, StateReader, StateWriter};
@@ -28,17 +29,36 @@ use crate::{Error, Result};
 ///
 /// A row that goes may cut off a session whose end has long passed. That fires with the next watermark, so the end of a
 /// session says nothing of the watermark: each row is told the time at which its session has fired as well.
+///
+/// A watermark may come between the two lines of an update. So a row that a -U takes back leaves a placeholder, which
+/// keeps sessions together and is never emitted, until the key's next +U.
 pub(super) struct ChangelogSession {
     spec: ChangelogSessionSpec,
     output: SchemaRef,
     rows: OrderedGroups,
     /// Where the last session of each key ended. Its ids are not those of `rows`.
     keys: SessionKeys,
-    /// When a session of each group may be over at the earliest, and the groups by these times.
-    next_end: Pages<TimestampMs>,
+    outlooks: Pages<Outlook>,
+    /// Groups by the ends of their outlooks, or by earlier ones.
     due: Timers,
     passed: Passed,
     counts: Counts,
+}
+
+/// What is known of a group without a look at its rows.
+#[derive(Clone, Copy)]
+struct Outlook {
+    /// Where its first session begins, and ends at the earliest.
+    first: Span,
+    /// Whether its placeholders still count.
+    awaits_update: bool,
+}
+
+impl Outlook {
+    const EMPTY: Self = Self {
+        first: Span { start: TimestampMs::MAX, end: TimestampMs::MAX },
+        awaits_update: false,
+    };
 }
 
 /// The rows of some groups, each group's in their order.
@@ -68,7 +88,7 @@ impl ChangelogSession {
             output: node.output.clone(),
             rows: OrderedGroups::new(&order, input, context, false)?,
             keys: SessionKeys::new(&keys, sessions.gap_ms, context.key_group_count)?,
-            next_end: Pages::default(),
+            outlooks: Pages::default(),
             due: Timers::default(),
             passed: Passed::new(context),
             counts: Counts::default(),
@@ -86,11 +106,25 @@ impl ChangelogSession {
         Ok((ids, hashes))
     }
 
-    fn look_again(&mut self, id: u32, time: TimestampMs) {
-        self.next_end.grow(self.rows.bound(), || TimestampMs::MAX);
-        if time < self.next_end[id as usize] {
-            self.next_end[id as usize] = time;
+    /// Notes that a session of a group may be over at a time.
+    fn may_end(&mut self, id: u32, time: TimestampMs) {
+        let end = &mut self.outlooks[id as usize].first.end;
+        if time < *end {
+            *end = time;
             self.due.set(time, id);
+        }
+    }
+
+    /// Notes that a group has got a row.
+    fn has_got(&mut self, id: u32, time: TimestampMs) {
+        let end = time.saturating_add(self.spec.sessions.gap_ms);
+        let first = &mut self.outlooks[id as usize].first;
+        let start = std::mem::replace(&mut first.start, time);
+        first.start = start.min(time);
+        if end < start {
+            self.may_end(id, end);
+        } else if time <= first.end {
+            first.end = first.end.max(end);
         }
     }
 
@@ -98,15 +132,60 @@ impl ChangelogSession {
     fn take_due(&mut self, passed: TimestampMs) -> Vec<u32> {
         let mut due = self.due.take_due(passed);
         if passed == TimestampMs::MAX {
-            due.extend(0..self.next_end.len() as u32);
+            due.extend(0..self.outlooks.len() as u32);
         }
         due.sort_unstable();
         due.dedup();
-        due.retain(|id| self.next_end[*id as usize] <= passed);
-        for id in &due {
-            self.next_end[*id as usize] = TimestampMs::MAX;
-        }
+        due.retain(|id| {
+            let first = &mut self.outlooks[*id as usize].first;
+            let is_due = first.end <= passed;
+            if is_due {
+                *first = Outlook::EMPTY.first;
+            } else if first.end < TimestampMs::MAX {
+                self.due.set(first.end, *id);
+            }
+            is_due
+        });
         due
+    }
+
+    /// Returns lines as rows of one kind: a row and its retraction differ in nothing else.
+    fn as_kind(&self, lines: &RecordBatch, kind: RowKind) -> Result<RecordBatch> {
+        let kinds = std::iter::repeat_n(kind.symbol(), lines.num_rows());
+        let mut columns = lines.columns().to_vec();
+        columns[self.spec.kind] = Arc::new(StringViewArray::from_iter_values(kinds));
+        RecordBatch::try_new(lines.schema(), columns)
+            .map_err(|error| Error::compute("make rows of changes", error))
+    }
+
+    fn kinds(&self, lines: &RecordBatch) -> Result<Vec<RowKind>> {
+        let kinds = lines.column(self.spec.kind).as_string_view_opt();
+        let kinds =
+            kinds.ok_or_else(|| Error::Internal("kinds of changes are no texts".to_owned()))?;
+        kinds
+            .iter()
+            .map(RowKind::of)
+            .collect::<Result<_, _>>()
+            .map_err(|error| Error::compute("read a change", error))
+    }
+
+    /// Keeps placeholders for these lines.
+    fn await_updates(
+        &mut self,
+        lines: &RecordBatch,
+        befores: Vec<u32>,
+        now: TimestampMs,
+    ) -> Result<()> {
+        let lines = take_record_batch(lines, &UInt32Array::from(befores))
+            .map_err(|error| Error::compute("pick the first lines of updates", error))?;
+        let times = milliseconds(lines.column(self.spec.sessions.time))?;
+        let ids = self.rows.find(&self.as_kind(&lines, RowKind::UpdateBefore)?, now)?;
+        for (row, id) in ids.into_iter().enumerate() {
+            self.rows.add(id, row, 1);
+            self.outlooks[id as usize].awaits_update = true;
+            self.may_end(id, times.value(row));
+        }
+        Ok(())
     }
 
     /// Calls `take` with the rows of groups, about a batch of them at a time.
@@ -140,31 +219,44 @@ impl ChangelogSession {
         passed: TimestampMs,
     ) -> Result<(Vec<u32>, Vec<Span>)> {
         let times = milliseconds(rows.column(self.spec.sessions.time))?;
-        let (keys, _) = self.keys_of(rows)?;
+        let ((keys, _), kinds) = (self.keys_of(rows)?, self.kinds(rows)?);
         self.rows.find(rows, passed)?;
-        let (mut fired, mut windows, mut first) = (Vec::new(), Vec::new(), 0);
         let gap_ms = self.spec.sessions.gap_ms;
+        let end_of = |row: usize| times.value(row).saturating_add(gap_ms);
+        let is_near = |one: &usize, next: &usize| times.value(*next) <= end_of(*one);
+        let span = |rows: &[usize]| Span {
+            start: times.value(rows[0]),
+            end: end_of(rows[rows.len() - 1]),
+        };
+        let is_placeholder = |row: &usize| kinds[*row] == RowKind::UpdateBefore;
+        let (mut fired, mut windows, mut first) = (Vec::new(), Vec::new(), 0);
         for group in listed.ids.chunk_by(|one, next| one == next) {
             let (id, key, own) = (group[0], keys[first], first..first + group.len());
             first = own.end;
-            let standing: Vec<usize> = own.clone().filter(|row| listed.copies[*row] > 0).collect();
-            let end_of = |row: usize| times.value(row).saturating_add(gap_ms);
+            let awaits = self.outlooks[id as usize].awaits_update;
+            let counts = |row: &usize| listed.copies[*row] > 0 && (awaits || !is_placeholder(row));
+            let mut over: Vec<usize> = own.clone().filter(counts).collect();
+            let open = over.chunk_by(is_near).map(span).find(|it| it.end > passed);
+            if let Some(open) = open {
+                self.outlooks[id as usize].first = open;
+                self.due.set(open.end, id);
+            }
+            let is_over = |row: &usize| open.is_none_or(|open| times.value(*row) < open.start);
+            over.retain(|row| is_over(row) && !is_placeholder(row));
+            // A retraction waits for its row as long as that would not be late.
             let mut settled = if passed == TimestampMs::MAX { passed } else { TimestampMs::MIN };
-            for session in standing.chunk_by(|one, next| times.value(*next) <= end_of(*one)) {
-                let (start, end) = (times.value(session[0]), end_of(session[session.len() - 1]));
-                if end > passed {
-                    self.look_again(id, end);
-                    break;
-                }
+            for session in over.chunk_by(is_near) {
                 let copies =
                     |row: &usize| std::iter::repeat_n(*row as u32, listed.copies[*row] as usize);
                 fired.extend(session.iter().flat_map(copies));
-                windows.resize(fired.len(), Span { end, start });
-                self.keys.fire(key, end);
-                settled = settled.max(end);
+                windows.resize(fired.len(), span(session));
+                self.keys.fire(key, span(session).end);
+                settled = settled.max(span(session).end);
             }
-            // A retraction waits for its row as long as that would not be late.
-            for row in own.take_while(|row| times.value(*row) <= settled) {
+            let goes = |row: &usize| {
+                times.value(*row) <= settled || is_placeholder(row) && (!awaits || is_over(row))
+            };
+            for row in own.filter(goes) {
                 self.counts.unmatched_retractions +=
                     u64::from(listed.copies[row].min(0).unsigned_abs());
                 self.rows.add(id, row, -listed.copies[row]);
@@ -204,30 +296,52 @@ impl Operator for ChangelogSession {
     ) -> Result<()> {
         let lines = batch.rows();
         let times = milliseconds(lines.column(self.spec.sessions.time))?;
-        let weights = numbers(lines, self.spec.weight)?;
-        // A row and its retraction differ in nothing else.
-        let mut columns = lines.columns().to_vec();
-        columns[self.spec.weight] = Arc::new(Int64Array::from_value(1, lines.num_rows()));
-        let rows = RecordBatch::try_new(lines.schema(), columns)
-            .map_err(|error| Error::compute("make rows of changes", error))?;
+        let (kinds, rows) = (self.kinds(lines)?, self.as_kind(lines, RowKind::Insert)?);
         let (keys, hashes) = self.keys_of(&rows)?;
         let ids = self.rows.find(&rows, now)?;
-        for (row, (id, key)) in ids.iter().zip(&keys).enumerate() {
+        self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
+        let comes = |row: usize| kinds.get(row).is_some_and(|kind| kind.adds());
+        let mut befores = BTreeMap::new();
+        for (row, (&id, &key)) in ids.iter().zip(&keys).enumerate() {
+            let time = times.value(row);
+            if kinds[row] == RowKind::UpdateAfter {
+                befores.remove(&id);
+                if std::mem::take(&mut self.outlooks[id as usize].awaits_update) {
+                    self.may_end(id, TimestampMs::MIN);
+                }
+            }
             if times.is_null(row) {
                 self.counts.untimed_rows += 1;
-            } else if self.keys.has_fired(*key, hashes[row], times.value(row)) {
+            } else if self.keys.has_fired(key, hashes[row], time) {
                 self.counts.late_rows += 1;
+            } else if comes(row) {
+                self.rows.add(id, row, 1);
+                if self.rows.contains(id, row) {
+                    self.has_got(id, time);
+                }
             } else {
-                let comes = weights.value(row) > 0;
-                self.rows.add(*id, row, if comes { 1 } else { -1 });
-                self.keys.set_open(*key, true);
-                // The session that a retraction cuts off ends at its row at the earliest.
-                let gap_ms = if comes { self.spec.sessions.gap_ms } else { 0 };
-                self.look_again(*id, times.value(row).saturating_add(gap_ms));
+                self.rows.add(id, row, -1);
+                befores.extend((kinds[row] == RowKind::UpdateBefore).then_some((id, row as u32)));
+                // The session that is cut off ends here at the earliest, unless the next line fills the place.
+                let next = row + 1;
+                if !(comes(next)
+                    && ids[next] == id
+                    && times.is_valid(next)
+                    && times.value(next) == time)
+                {
+                    self.may_end(id, time);
+                }
             }
         }
+        if !befores.is_empty() {
+            self.await_updates(lines, befores.into_values().collect(), now)?;
+        }
         for (id, key) in ids.iter().zip(&keys) {
-            self.keys.set_open(*key, !self.rows.group(*id).is_empty());
+            let is_open = !self.rows.group(*id).is_empty();
+            self.keys.set_open(*key, is_open);
+            if !is_open {
+                self.outlooks[*id as usize] = Outlook::EMPTY;
+            }
         }
         self.keys.free_unused(&keys);
         self.rows.tidy(ids.into_iter());
@@ -288,8 +402,10 @@ impl Operator for ChangelogSession {
         self.passed.restore(state)?;
         self.keys.restore(state)?;
         let ids = self.rows.restore(state)?;
+        self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
         for id in &ids {
-            self.look_again(*id, TimestampMs::MIN);
+            self.outlooks[*id as usize].awaits_update = true;
+            self.may_end(*id, TimestampMs::MIN);
         }
         self.each_listed(&ids, |this, _, rows| {
             this.keys_of(&rows)?.0.into_iter().for_each(|key| this.keys.set_open(key, true));
@@ -300,7 +416,7 @@ impl Operator for ChangelogSession {
     fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes()
             + self.keys.memory_bytes()
-            + self.next_end.memory_bytes()
+            + self.outlooks.memory_bytes()
             + self.due.memory_bytes()
     }
 

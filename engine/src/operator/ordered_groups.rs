@@ -176,6 +176,11 @@ impl OrderedGroups {
         group.len() >= count && group.is_behind(&self.bytes, self.format.row(row, &mut self.buffer))
     }
 
+    /// Tells whether anything is known of a row of the last batch.
+    pub(super) fn contains(&mut self, id: u32, row: usize) -> bool {
+        self.groups[id as usize].contains(&self.bytes, self.format.row(row, &mut self.buffer))
+    }
+
     /// Adds so many copies of a row of the last batch to its group, or takes them away.
     pub(super) fn add(&mut self, id: u32, row: usize, copies: i32) {
         self.table.mark(&[id]);

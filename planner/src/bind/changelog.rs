@@ -87,3 +87,7 @@ pub(super) fn last_rows(
         .filter(ident(AGE).eq(lit(1_i64)).and(weight.gt(lit(0_i64))))?
         .project(row)
 }
+
+fn columns(plan: &LogicalPlan) -> Vec<Expr> {
+    plan.schema().iter().map(Expr::from).collect()
+}

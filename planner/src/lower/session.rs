@@ -60,9 +60,9 @@ impl Lowering<'_> {
         session: &SessionTable,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let weight = below.plan.schema().iter().last().map(Expr::from);
+        let kind = below.plan.schema().iter().last().map(Expr::from);
         let wanted: Vec<_> = std::iter::once(session.time.clone())
-            .chain(weight)
+            .chain(kind)
             .map(|it| it.sort(true, true))
             .collect();
         let Ordered { input, keys, order_by } = self.ordered(below, &session.keys, &wanted)?;
@@ -71,7 +71,7 @@ impl Lowering<'_> {
             time: order_by[0].column,
             gap_ms: session.gap_ms,
         };
-        let spec = ChangelogSessionSpec { sessions, weight: order_by[1].column };
+        let spec = ChangelogSessionSpec { sessions, kind: order_by[1].column };
         let added = &session.schema().fields()[below.plan.schema().fields().len()..];
         self.append_by_keys(
             input,

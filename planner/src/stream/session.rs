@@ -32,7 +32,7 @@ pub(crate) struct SessionTable {
     /// The event time's column.
     pub(crate) time: Expr,
     pub(crate) gap_ms: i64,
-    /// Whether the input is the lines of a changelog, with their weights as its last column.
+    /// Whether the input is the lines of a changelog, with their kinds as its last column.
     pub(crate) is_of_lines: bool,
     schema: DFSchemaRef,
 }

@@ -14,11 +14,11 @@ use crate::graph::{Facts, OperatorNode, Spec};
 pub struct ChangelogSessionSpec {
     /// How sessions are cut.
     pub sessions: SessionAssignSpec,
-    /// Index of the BIGINT that is 1 where a row comes and -1 where it goes; in the output it is 1.
-    pub weight: usize,
+    /// Index of the column that says +I, -U, +U or -D; in the output it is +I.
+    pub kind: usize,
 }
 
-fields!(ChangelogSessionSpec { sessions, weight });
+fields!(ChangelogSessionSpec { sessions, kind });
 
 impl Spec for ChangelogSessionSpec {
     fn facts(&self) -> Facts {
@@ -27,7 +27,7 @@ impl Spec for ChangelogSessionSpec {
 
     fn check(&self, node: &OperatorNode) -> Result<()> {
         self.sessions.check(node)?;
-        check_columns(&[self.weight], &node.inputs[0], "a weight")?;
+        check_columns(&[self.kind], &node.inputs[0], "a kind")?;
         check_appended(node, 4)
     }
 

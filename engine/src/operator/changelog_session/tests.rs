@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use proptest::prelude::*;
 
 use super::super::testing::Harness;
@@ -10,22 +8,22 @@ const GAP: i64 = 10;
 
 fn sessions() -> Harness {
     let sessions = SessionAssignSpec { keys: vec![0], time: 1, gap_ms: GAP };
-    let spec = OperatorSpec::ChangelogSession(ChangelogSessionSpec { sessions, weight: 2 });
-    Harness::new(spec, &["k:int t:ts w:int"], "k:int t:ts w:int ws:ts we:ts wt:ts fired:ts")
+    let spec = OperatorSpec::ChangelogSession(ChangelogSessionSpec { sessions, kind: 2 });
+    Harness::new(spec, &["k:int t:ts op:text"], "k:int t:ts op:text ws:ts we:ts wt:ts fired:ts")
 }
 
 #[test]
 fn a_row_that_goes_splits_its_session_also_behind_the_watermark() {
     let mut test = sessions();
-    test.rows("+ 1 100 1\n+ 1 108 1\n+ 1 116 1\n+ 1 116 1");
+    test.rows("+ 1 100 +I\n+ 1 108 +I\n+ 1 116 +I\n+ 1 116 +I");
     test.watermark(115);
-    test.rows("+ 1 108 -1");
+    test.rows("+ 1 108 -D");
     test.expect("");
     assert_eq!(test.watermark(117), 117);
-    test.expect("+ 1 100 1 100 110 109 117");
-    test.rows("+ 1 100 -1\n+ 1 110 1\n+ 1 ~ 1");
+    test.expect("+ 1 100 +I 100 110 109 117");
+    test.rows("+ 1 100 -D\n+ 1 110 +I\n+ 1 ~ +I");
     test.watermark(126);
-    test.expect("+ 1 116 1 116 126 125 126\n+ 1 116 1 116 126 125 126");
+    test.expect("+ 1 116 +I 116 126 125 126\n+ 1 116 +I 116 126 125 126");
     let counts = test.operator().counts();
     assert_eq!((counts.late_rows, counts.untimed_rows), (2, 1));
 }
@@ -33,13 +31,34 @@ fn a_row_that_goes_splits_its_session_also_behind_the_watermark() {
 #[test]
 fn a_retraction_waits_for_its_row_and_keeps_no_session_going() {
     let mut test = sessions();
-    test.rows("+ 1 100 -1\n+ 2 100 1\n+ 2 105 -1\n+ 3 100 -1");
+    test.rows("+ 1 100 -D\n+ 2 100 +I\n+ 2 105 -D\n+ 3 100 -D");
     test.watermark(110);
-    test.expect("+ 2 100 1 100 110 109 110");
-    test.rows("+ 1 100 1");
+    test.expect("+ 2 100 +I 100 110 109 110");
+    test.rows("+ 1 100 +I");
     test.watermark(i64::MAX);
     test.expect("");
     assert_eq!(test.operator().counts().unmatched_retractions, 2);
+}
+
+#[test]
+fn a_watermark_and_a_restore_between_the_lines_of_an_update_split_nothing() {
+    let mut test = sessions();
+    test.rows("+ 1 100 +I\n+ 1 108 +I\n+ 1 116 +I\n+ 1 108 -U");
+    test.watermark(115);
+    let state = test.snapshot();
+    let mut test = test.restored(&state, 0, 1);
+    test.rows("+ 1 200 +I");
+    test.watermark(116);
+    test.rows("+ 1 107 +U");
+    test.watermark(117);
+    test.expect("");
+    // This one's other half is of another key.
+    test.rows("+ 1 107 -U\n+ 2 107 +U");
+    test.watermark(126);
+    test.expect(
+        "+ 1 100 +I 100 110 109 126\n+ 1 116 +I 116 126 125 126\n+ 2 107 +I 107 117 116 126",
+    );
+    assert_eq!(test.operator().counts(), Counts::default());
 }
 
 #[test]
@@ -47,8 +66,9 @@ fn keys_whose_rows_have_gone_or_fired_are_forgotten() {
     let mut test = sessions();
     let mut held = Vec::new();
     for first in (0..300_000).step_by(1000) {
-        let lines = (first..first + 1000)
-            .map(|key| format!("+ {key} {key} 1\n+ {key} {key} {}\n", key % 2 * 2 - 1));
+        let lines = (first..first + 1000).map(|key| {
+            format!("+ {key} {key} +I\n+ {key} {key} {}\n", ["-D", "+I", "-U"][key as usize % 3])
+        });
         test.rows(&lines.collect::<Vec<_>>().concat());
         test.watermark(first + 999);
         test.lines();
@@ -71,9 +91,14 @@ proptest! {
             let now = 2 * step as i64;
             if let Some(index) = goes.filter(|index| index % 2 == 0 && !rows.is_empty()) {
                 let (key, time) = rows.remove(index % rows.len());
-                test.rows(&format!("+ {key} {time} -1"));
+                if index % 3 == 0 {
+                    rows.push((key, time));
+                    test.rows(&format!("+ {key} {time} -U\n+ {key} {time} +U"));
+                } else {
+                    test.rows(&format!("+ {key} {time} -D"));
+                }
             } else {
-                test.rows(&format!("+ {key} {} 1", now + ahead));
+                test.rows(&format!("+ {key} {} +I", now + ahead));
                 rows.extend((ends.get(&key) < Some(&(now + ahead))).then_some((key, now + ahead)));
             }
             if then > 1 {
@@ -89,7 +114,7 @@ proptest! {
                     rows.extend(session);
                 } else {
                     ends.insert(session[0].0, end);
-                    expected.extend(session.iter().map(|(key, time)| format!("+ {key} {time} 1 {start} {end} {}", end - 1)));
+                    expected.extend(session.iter().map(|(key, time)| format!("+ {key} {time} +I {start} {end} {}", end - 1)));
                 }
             }
             let mut found: Vec<_> = test.lines().iter().map(|it| it.rsplit_once(' ').unwrap().0.to_owned()).collect();

@@ -5,8 +5,9 @@
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, ident};
 
+use super::columns;
 use super::windows::timed_lines;
 use crate::stream::{
     FIRED_AT, SessionTable, WINDOW_COLUMNS, WindowTable, column_of, node_of, plan_of,
@@ -26,10 +27,6 @@ pub(super) fn fire_once(plan: LogicalPlan) -> Result<LogicalPlan> {
     } else {
         walk(plan, &[&of_session, &of_aggregate], &[])
     }
-}
-
-fn columns(plan: &LogicalPlan) -> Vec<Expr> {
-    plan.schema().iter().map(Expr::from).collect()
 }
 
 fn of_session(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

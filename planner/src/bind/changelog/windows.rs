@@ -2,16 +2,17 @@
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use rainstorm_engine::function::Registry;
+use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
-use super::{COPIES, sessions, standing};
+use super::{COPIES, columns, sessions, standing};
 use crate::stream::{
     TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
 };
 use crate::walk::{is_subquery, walk};
 
-const WEIGHT: &str = "weight of the change";
+const KIND: &str = "kind of the change";
 
 /// Cuts the lines of such a table into windows in place of its rows, and adds them up in each: what stands when it is
 /// over comes out once. To all else the table has no watermark, and a row of any age may be changed.
@@ -29,8 +30,11 @@ fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<Logi
         && let Some(lines) = timed_lines(&table.input, time)?
     {
         let lines = plan_of(WindowTable::try_new(lines, table.window, table.time.clone())?);
-        let row = plan.schema().iter().map(Expr::from).collect();
-        return standing(lines.into(), row, ident(WEIGHT), functions)?
+        let mut row = columns(&lines);
+        row.retain(|column| column.qualified_name().1 != KIND);
+        let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![ident(KIND)]);
+        return standing(lines.into(), row, weight, functions)?
+            .project(columns(&plan))?
             .build()
             .map(Transformed::yes);
     }
@@ -52,7 +56,7 @@ pub(super) fn timed_lines(plan: &LogicalPlan, time: &Expr) -> Result<Option<Logi
     Ok((time_of(&lines, time)? == Some(TimeColumn::Event)).then_some(lines))
 }
 
-/// Returns the changes of a plan's rows with their weights, where each comes of one line of a changelog.
+/// Returns the changes of a plan's rows with their kinds last, where each comes of one line of a changelog.
 fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     if matches!(plan, LogicalPlan::Unnest(_))
         && plan.schema().has_column_with_unqualified_name(COPIES)
@@ -66,8 +70,16 @@ fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let ([input], false) = (inputs.as_slice(), exprs.iter().any(varies)) else { return Ok(None) };
     let Some(lines) = lines(input)? else { return Ok(None) };
     if let LogicalPlan::Projection(_) = plan {
+        // A retraction is of the row that has all of its values, also those that nobody asks for.
+        let mut dropped = columns(&lines);
+        dropped.pop();
+        dropped.retain(|column| !exprs.iter().any(|it| unaliased(it) == column));
+        let dropped = dropped
+            .into_iter()
+            .enumerate()
+            .map(|(at, it)| it.alias(format!("column {at} of the line")));
         return LogicalPlanBuilder::from(lines)
-            .project(exprs.into_iter().chain([ident(WEIGHT)]))?
+            .project(exprs.iter().cloned().chain(dropped).chain([ident(KIND)]))?
             .build()
             .map(Some);
     }
@@ -82,10 +94,9 @@ fn scanned(rows: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     if let Some(LogicalPlan::Aggregate(sum)) =
         nodes.find(|it| matches!(it, LogicalPlan::Aggregate(_)))
         && let scan @ LogicalPlan::TableScan(_) = &*sum.input
-        && let Expr::AggregateFunction(call) = unaliased(&sum.aggr_expr[0])
     {
-        let columns =
-            sum.group_expr.iter().cloned().chain([call.params.args[0].clone().alias(WEIGHT)]);
+        let kind = columns(scan).swap_remove(0).alias(KIND);
+        let columns = sum.group_expr.iter().cloned().chain([kind]);
         return LogicalPlanBuilder::from(scan.clone()).project(columns)?.build().map(Some);
     }
     Ok(None)
