@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{
     Array, ArrayRef, AsArray, RecordBatch, StringViewArray, TimestampMillisecondArray, UInt32Array,
 };
-use arrow::compute::take_record_batch;
+use arrow::compute::{max, take_record_batch};
 use arrow::datatypes::SchemaRef;
 
 use super::ordered_groups::{Order, OrderedGroups};
@@ -31,7 +31,8 @@ use crate::{Error, Result};
 /// session says nothing of the watermark: each row is told the time at which its session has fired as well.
 ///
 /// A watermark may come between the two lines of an update. So a row that a -U takes back leaves a placeholder, which
-/// keeps sessions together and is never emitted, until the key's next +U.
+/// keeps sessions together and is never emitted, until the key's next +U. That may go to another key or be filtered
+/// out: it is given up once the watermark is a gap beyond all rows that had come.
 pub(super) struct ChangelogSession {
     spec: ChangelogSessionSpec,
     output: SchemaRef,
@@ -39,8 +40,10 @@ pub(super) struct ChangelogSession {
     /// Where the last session of each key ended. Its ids are not those of `rows`.
     keys: SessionKeys,
     outlooks: Pages<Outlook>,
-    /// Groups by the ends of their outlooks, or by earlier ones.
+    /// Groups by when they are due, or by earlier times.
     due: Timers,
+    /// The latest time of any row.
+    latest: TimestampMs,
     passed: Passed,
     counts: Counts,
 }
@@ -50,15 +53,17 @@ pub(super) struct ChangelogSession {
 struct Outlook {
     /// Where its first session begins, and ends at the earliest.
     first: Span,
-    /// Whether its placeholders still count.
-    awaits_update: bool,
+    /// Until when its placeholders count.
+    awaits_until: Option<TimestampMs>,
 }
 
 impl Outlook {
-    const EMPTY: Self = Self {
-        first: Span { start: TimestampMs::MAX, end: TimestampMs::MAX },
-        awaits_update: false,
-    };
+    const EMPTY: Self =
+        Self { first: Span { start: TimestampMs::MAX, end: TimestampMs::MAX }, awaits_until: None };
+
+    fn due_at(self) -> TimestampMs {
+        self.awaits_until.map_or(self.first.end, |until| until.min(self.first.end))
+    }
 }
 
 /// The rows of some groups, each group's in their order.
@@ -90,6 +95,7 @@ impl ChangelogSession {
             keys: SessionKeys::new(&keys, sessions.gap_ms, context.key_group_count)?,
             outlooks: Pages::default(),
             due: Timers::default(),
+            latest: TimestampMs::MIN,
             passed: Passed::new(context),
             counts: Counts::default(),
         })
@@ -119,7 +125,7 @@ impl ChangelogSession {
     fn has_got(&mut self, id: u32, time: TimestampMs) {
         let end = time.saturating_add(self.spec.sessions.gap_ms);
         let first = &mut self.outlooks[id as usize].first;
-        let start = std::mem::replace(&mut first.start, time);
+        let start = first.start;
         first.start = start.min(time);
         if end < start {
             self.may_end(id, end);
@@ -137,12 +143,14 @@ impl ChangelogSession {
         due.sort_unstable();
         due.dedup();
         due.retain(|id| {
-            let first = &mut self.outlooks[*id as usize].first;
-            let is_due = first.end <= passed;
+            let outlook = &mut self.outlooks[*id as usize];
+            let is_due = outlook.due_at() <= passed;
             if is_due {
-                *first = Outlook::EMPTY.first;
-            } else if first.end < TimestampMs::MAX {
-                self.due.set(first.end, *id);
+                outlook.first = Outlook::EMPTY.first;
+                outlook.awaits_until.take_if(|until| *until <= passed);
+            }
+            if outlook.due_at() < TimestampMs::MAX {
+                self.due.set(outlook.due_at(), *id);
             }
             is_due
         });
@@ -170,10 +178,10 @@ impl ChangelogSession {
     }
 
     /// Keeps placeholders for these lines.
-    fn await_updates(
+    fn hold_places(
         &mut self,
         lines: &RecordBatch,
-        befores: Vec<u32>,
+        (befores, latest): (Vec<u32>, Vec<TimestampMs>),
         now: TimestampMs,
     ) -> Result<()> {
         let lines = take_record_batch(lines, &UInt32Array::from(befores))
@@ -182,10 +190,16 @@ impl ChangelogSession {
         let ids = self.rows.find(&self.as_kind(&lines, RowKind::UpdateBefore)?, now)?;
         for (row, id) in ids.into_iter().enumerate() {
             self.rows.add(id, row, 1);
-            self.outlooks[id as usize].awaits_update = true;
-            self.may_end(id, times.value(row));
+            self.await_update(id, times.value(row), latest[row]);
         }
         Ok(())
+    }
+
+    /// Notes that a group has got a placeholder.
+    fn await_update(&mut self, id: u32, time: TimestampMs, latest: TimestampMs) {
+        let until = latest.max(self.passed.for_some()).saturating_add(self.spec.sessions.gap_ms);
+        self.outlooks[id as usize].awaits_until = Some(until);
+        self.may_end(id, time);
     }
 
     /// Calls `take` with the rows of groups, about a batch of them at a time.
@@ -233,7 +247,7 @@ impl ChangelogSession {
         for group in listed.ids.chunk_by(|one, next| one == next) {
             let (id, key, own) = (group[0], keys[first], first..first + group.len());
             first = own.end;
-            let awaits = self.outlooks[id as usize].awaits_update;
+            let awaits = self.outlooks[id as usize].awaits_until.is_some();
             let counts = |row: &usize| listed.copies[*row] > 0 && (awaits || !is_placeholder(row));
             let mut over: Vec<usize> = own.clone().filter(counts).collect();
             let open = over.chunk_by(is_near).map(span).find(|it| it.end > passed);
@@ -301,12 +315,13 @@ impl Operator for ChangelogSession {
         let ids = self.rows.find(&rows, now)?;
         self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
         let comes = |row: usize| kinds.get(row).is_some_and(|kind| kind.adds());
+        // The last -U of each group that no +U has followed, with the latest time before it.
         let mut befores = BTreeMap::new();
         for (row, (&id, &key)) in ids.iter().zip(&keys).enumerate() {
             let time = times.value(row);
             if kinds[row] == RowKind::UpdateAfter {
                 befores.remove(&id);
-                if std::mem::take(&mut self.outlooks[id as usize].awaits_update) {
+                if self.outlooks[id as usize].awaits_until.take().is_some() {
                     self.may_end(id, TimestampMs::MIN);
                 }
             }
@@ -315,26 +330,30 @@ impl Operator for ChangelogSession {
             } else if self.keys.has_fired(key, hashes[row], time) {
                 self.counts.late_rows += 1;
             } else if comes(row) {
+                self.latest = self.latest.max(time);
                 self.rows.add(id, row, 1);
                 if self.rows.contains(id, row) {
                     self.has_got(id, time);
                 }
             } else {
                 self.rows.add(id, row, -1);
-                befores.extend((kinds[row] == RowKind::UpdateBefore).then_some((id, row as u32)));
+                if kinds[row] == RowKind::UpdateBefore {
+                    befores.insert(id, (row as u32, self.latest));
+                }
+                let is_filled = |next| {
+                    comes(next)
+                        && ids[next] == id
+                        && times.is_valid(next)
+                        && times.value(next) == time
+                };
                 // The session that is cut off ends here at the earliest, unless the next line fills the place.
-                let next = row + 1;
-                if !(comes(next)
-                    && ids[next] == id
-                    && times.is_valid(next)
-                    && times.value(next) == time)
-                {
+                if !is_filled(row + 1) {
                     self.may_end(id, time);
                 }
             }
         }
         if !befores.is_empty() {
-            self.await_updates(lines, befores.into_values().collect(), now)?;
+            self.hold_places(lines, befores.into_values().unzip(), now)?;
         }
         for (id, key) in ids.iter().zip(&keys) {
             let is_open = !self.rows.group(*id).is_empty();
@@ -403,14 +422,17 @@ impl Operator for ChangelogSession {
         self.keys.restore(state)?;
         let ids = self.rows.restore(state)?;
         self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
-        for id in &ids {
-            self.outlooks[*id as usize].awaits_update = true;
-            self.may_end(*id, TimestampMs::MIN);
-        }
         self.each_listed(&ids, |this, _, rows| {
             this.keys_of(&rows)?.0.into_iter().for_each(|key| this.keys.set_open(key, true));
+            let latest = max(&milliseconds(rows.column(this.spec.sessions.time))?);
+            this.latest = latest.map_or(this.latest, |time| time.max(this.latest));
             Ok(())
-        })
+        })?;
+        // Any group may have placeholders, and a session that is over.
+        for id in ids {
+            self.await_update(id, TimestampMs::MIN, self.latest);
+        }
+        Ok(())
     }
 
     fn memory_bytes(&self) -> usize {

@@ -62,6 +62,19 @@ fn a_watermark_and_a_restore_between_the_lines_of_an_update_split_nothing() {
 }
 
 #[test]
+fn an_update_whose_second_line_never_comes_holds_a_session_for_one_gap() {
+    let mut test = sessions();
+    test.rows("+ 1 100 +I\n+ 1 108 +I\n+ 1 116 +I\n+ 1 108 -U");
+    for time in 117..126 {
+        test.rows(&format!("+ 1 {time} +I"));
+        test.watermark(time);
+    }
+    test.expect("");
+    test.watermark(126);
+    test.expect("+ 1 100 +I 100 110 109 126");
+}
+
+#[test]
 fn keys_whose_rows_have_gone_or_fired_are_forgotten() {
     let mut test = sessions();
     let mut held = Vec::new();
