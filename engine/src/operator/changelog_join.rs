@@ -4,7 +4,7 @@ use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
 
 use super::AT_ONCE;
-use super::join::backlog::Backlog;
+use super::join::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::join::cursor::Cursor;
 use super::join::horizon::Expiry;
 use super::join::kept::{Arrived, Kept, KeptRows};
@@ -20,11 +20,6 @@ use crate::state::pages::Pages;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
-
-/// Rows are joined in one go until they have so many candidates. The rest of their batch is put off.
-const CANDIDATES_AT_ONCE: usize = 1 << 20;
-/// What may be put off; beyond it, barriers wait.
-const BACKLOG_BYTES_MAX: usize = 64 << 20;
 
 /// Joins each row with those of the other side that are there, and emits what changes.
 ///
@@ -420,9 +415,7 @@ impl Operator for ChangelogJoin {
         if let Some(probing) = self.probing.take() {
             self.probe(probing, out)?;
         }
-        if self.probing.is_none()
-            && (self.is_ending || self.backlog.memory_bytes() > BACKLOG_BYTES_MAX)
-        {
+        if self.probing.is_none() && (self.is_ending || self.backlog.is_full()) {
             self.begin(out)?;
         }
         if self.probing.is_some() {

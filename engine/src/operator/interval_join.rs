@@ -7,7 +7,9 @@ use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::buffer::ScalarBuffer;
 use arrow::compute::take_record_batch;
 
+use super::join::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::join::cursor::Cursor;
+use super::join::kept_state::Side;
 use super::join::keys::{
     SharedUnit, TimeColumn, hash_keys, split_by_mask, time_columns, without_late, without_nulls,
 };
@@ -16,7 +18,7 @@ use super::join::shape::{JoinShape, Marked, Role};
 use super::join::state::{self, SideWriter};
 use super::join::table::Table;
 use super::passed::Passed;
-use super::{Operator, OperatorContext, Output};
+use super::{AT_ONCE, Operator, OperatorContext, Output};
 use crate::batch::Batch;
 use crate::graph::{IntervalJoinSpec, OperatorNode};
 use crate::state::lists::Saved;
@@ -50,6 +52,10 @@ pub(super) struct IntervalJoin {
     late_rows: u64,
     writers: [SideWriter; 2],
     probing: Option<Probing>,
+    backlog: Backlog,
+    /// The watermark that has come behind the backlog, and waits for it.
+    held: Option<Watermark>,
+    key_groups: u16,
 }
 
 /// A batch that is being joined.
@@ -119,7 +125,15 @@ impl IntervalJoin {
             late_rows: 0,
             writers: SideWriter::both(context.key_group_count),
             probing: None,
+            backlog: Backlog::default(),
+            held: None,
+            key_groups: context.key_group_count,
         })
+    }
+
+    fn side(&self, number: usize) -> Side<'_> {
+        let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
+        Side { number, schema, keys, key_groups: self.key_groups }
     }
 
     fn now(&self) -> i64 {
@@ -164,6 +178,40 @@ impl IntervalJoin {
         };
         let slice_of = |time: i64| time.div_euclid(self.slice);
         slice_of(first.saturating_add(from))..=slice_of(last.saturating_add(to))
+    }
+
+    /// Begins to join the oldest rows of the backlog.
+    fn begin(&mut self, out: &mut Output) -> Result<()> {
+        let Some((side, batch)) = self.backlog.0.pop_front() else { return Ok(()) };
+        let mut arrived = self.admit(side, batch.rows(), out)?;
+        let (all, numbers) = (arrived.rows.num_rows(), self.reached(side, &arrived.times));
+        if all == 0 {
+            return Ok(());
+        }
+        let (mut reached, mut tables) = (Vec::new(), Vec::new());
+        for (number, slice) in self.sides[1 - side].range_mut(numbers).rev() {
+            slice.table.prepare(all);
+            reached.push(*number);
+            tables.push(&slice.table);
+        }
+        let rows = Table::probes_until(&tables, &arrived.hashes, CANDIDATES_AT_ONCE);
+        if rows < all {
+            self.backlog.0.push_front((side, Batch::insert(arrived.rows.slice(rows, all - rows))));
+            arrived = arrived.take(&(0..rows as u32).collect::<Vec<_>>())?;
+        }
+        let found = vec![false; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
+        self.probing = Some(Probing { side, arrived, reached, cursor: Cursor::default(), found });
+        Ok(())
+    }
+
+    /// Lets the watermark that has come pass, unless rows from before it wait; returns that of the output.
+    fn pass(&mut self, out: &mut Output) -> Result<Option<Watermark>> {
+        let Some(watermark) = self.held.take_if(|_| self.backlog.0.is_empty()) else {
+            return Ok(None);
+        };
+        self.passed.advance(watermark.0);
+        (0..2).try_for_each(|side| self.expire(side, out))?;
+        Ok(Some(Watermark(watermark.0.saturating_sub(self.unit.to_ms(self.delay())))))
     }
 
     /// Joins rows with some more of what the other side holds; tells whether there was any.
@@ -328,47 +376,38 @@ impl Operator for IntervalJoin {
         _now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let (rows, weights) = batch.into_parts();
-        if weights.is_some() {
+        if batch.weights().is_some() {
             return Err(Error::Internal("an interval join takes no retractions".to_owned()));
         }
-        let arrived = self.admit(port, &rows, out)?;
-        if arrived.rows.num_rows() == 0 {
-            return Ok(());
+        self.backlog.0.push_back((port, batch));
+        if self.backlog.0.len() == 1 {
+            self.begin(out)?;
         }
-        let (rows, numbers) = (arrived.rows.num_rows(), self.reached(port, &arrived.times));
-        let mut reached = Vec::new();
-        for (number, slice) in self.sides[1 - port].range_mut(numbers).rev() {
-            slice.table.prepare(rows);
-            reached.push(*number);
-        }
-        let found = vec![false; if self.shape.roles[port].is_tracked() { rows } else { 0 }];
-        self.probing =
-            Some(Probing { side: port, arrived, reached, cursor: Cursor::default(), found });
         self.resume(out)
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        self.passed.advance(watermark.0);
-        for side in 0..2 {
-            self.expire(side, out)?;
-        }
+        self.held = Some(watermark);
         if watermark == Watermark::MAX {
-            return Ok(watermark);
+            return self.resume(out).map(|()| watermark);
         }
-        Ok(Watermark(watermark.0.saturating_sub(self.unit.to_ms(self.delay()))))
+        Ok(self.pass(out)?.unwrap_or(Watermark::MIN))
     }
 
     fn processing_time(
         &mut self,
         _now: TimestampMs,
-        _out: &mut Output,
+        out: &mut Output,
     ) -> Result<Option<Watermark>> {
-        Ok(None)
+        if self.backlog.0.is_empty() {
+            return self.pass(out);
+        }
+        self.begin(out)?;
+        self.resume(out).map(|()| None)
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {
-        None
+        (!self.backlog.0.is_empty() || self.held.is_some()).then_some(AT_ONCE)
     }
 
     fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
@@ -380,13 +419,22 @@ impl Operator for IntervalJoin {
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
-        let Some(mut probing) = self.probing.take() else { return Ok(()) };
-        if self.probe(&mut probing, out)? {
-            out.pause();
-            self.probing = Some(probing);
-            return Ok(());
+        if let Some(mut probing) = self.probing.take() {
+            if self.probe(&mut probing, out)? {
+                out.pause();
+                self.probing = Some(probing);
+                return Ok(());
+            }
+            self.keep(probing.side, &probing.arrived, &probing.found, out)?;
         }
-        self.keep(probing.side, &probing.arrived, &probing.found, out)
+        let is_ending = self.held == Some(Watermark::MAX);
+        if self.backlog.is_full() || is_ending && !self.backlog.0.is_empty() {
+            out.pause();
+            self.begin(out)?;
+        } else if is_ending {
+            self.pass(out)?;
+        }
+        Ok(())
     }
 
     fn is_satisfied(&self) -> bool {
@@ -397,6 +445,7 @@ impl Operator for IntervalJoin {
         for side in 0..2 {
             let tables = self.sides[side].values_mut().map(SliceRows::for_snapshot).collect();
             self.writers[side].write(tables, &self.keys[side], writer)?;
+            self.backlog.write(self.side(side), writer)?;
         }
         self.passed.write(writer)
     }
@@ -404,6 +453,9 @@ impl Operator for IntervalJoin {
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.passed.restore(state)?;
         for side in 0..2 {
+            let mut backlog = Backlog::default();
+            backlog.read(self.side(side), state)?;
+            self.backlog.0.extend(backlog.0);
             let is_tracked = self.shape.roles[side].is_tracked();
             for (rows, found) in state::read(side, &self.shape.schemas[side], state)? {
                 let hashes = hash_keys(&rows, &self.keys[side])?;
@@ -416,7 +468,8 @@ impl Operator for IntervalJoin {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.sides.iter().flat_map(BTreeMap::values).map(SliceRows::memory_bytes).sum()
+        self.sides.iter().flat_map(BTreeMap::values).map(SliceRows::memory_bytes).sum::<usize>()
+            + self.backlog.memory_bytes()
     }
 
     fn counts(&self) -> Counts {

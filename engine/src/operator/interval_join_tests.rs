@@ -264,3 +264,21 @@ proptest! {
         prop_assert_eq!(run(spec, &case, splits, splits % 2 == 0), once);
     }
 }
+
+#[test]
+fn rows_of_many_partners_are_put_off_and_the_watermark_waits_for_them() {
+    let count = |test: &mut Harness| test.batches().iter().map(Batch::num_rows).sum::<usize>();
+    let mut test = join(spec(JoinType::Full));
+    test.rows_at(0, &"+ 1 1 100 0\n".repeat(1024));
+    test.rows_at(1, &"+ 1 2 100 0\n".repeat(2100));
+    assert_eq!(test.watermark(5000), i64::MIN);
+    assert_eq!(count(&mut test), 1024 * 1024);
+    let state = test.snapshot();
+    let mut ended = test.restored(&state, 0, 1);
+    ended.watermark(i64::MAX);
+    assert_eq!(count(&mut ended), 1024 * 1076);
+    let passed = [0; 3].map(|now| test.time(now));
+    assert_eq!(passed, [None, None, Some(5000 - 20 - 1000)]);
+    assert_eq!(count(&mut test), 1024 * 1076);
+    assert_eq!((test.operator().next_timer(), test.operator().memory_bytes()), (None, 0));
+}

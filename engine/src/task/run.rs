@@ -257,6 +257,9 @@ impl Running {
     /// Says that nothing comes for now, after what has been gathered. A watermark that follows
     /// from the clock comes all the same, and windows that have rows hold it back until they fire.
     async fn idle(&mut self, now: Now) -> Result<()> {
+        while self.chain.next_timer() == Some(AT_ONCE) {
+            self.step(Step::Timers, now).await?;
+        }
         self.step(Step::Flush, now).await?;
         if self.chain.follows_clock() { Ok(()) } else { self.outlet.idle().await }
     }

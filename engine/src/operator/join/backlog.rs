@@ -15,9 +15,13 @@ use crate::{Error, Result};
 
 const NAMES: [&str; 2] = ["left backlog", "right backlog"];
 const VERSION: u16 = 1;
+/// Rows are joined in one go until they have so many candidates. The rest of their batch is put off.
+pub(in crate::operator) const CANDIDATES_AT_ONCE: usize = 1 << 20;
+/// What may be put off; beyond it, barriers wait.
+const BYTES_MAX: usize = 64 << 20;
 
 /// Batches with their sides, oldest first. They are state, so that a barrier need not wait for what comes of them.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(in crate::operator) struct Backlog(pub(in crate::operator) VecDeque<(usize, Batch)>);
 
 impl Backlog {
@@ -27,6 +31,10 @@ impl Backlog {
 
     pub(in crate::operator) fn memory_bytes(&self) -> usize {
         self.0.iter().map(|(_, batch)| batch.memory_bytes()).sum()
+    }
+
+    pub(in crate::operator) fn is_full(&self) -> bool {
+        self.memory_bytes() > BYTES_MAX
     }
 
     /// Writes the rows of a side. How those of both took turns makes no difference to what they come to.
@@ -68,4 +76,18 @@ impl Backlog {
         }
         Ok(())
     }
+}
+
+/// Returns how many probes it takes to find so many candidates, to which `count` adds those of a hash.
+pub(super) fn probes_until(
+    hashes: &[u64],
+    candidates: usize,
+    count: impl Fn(u64, &mut usize),
+) -> usize {
+    let mut found = 0;
+    let last = hashes.iter().position(|hash| {
+        count(*hash, &mut found);
+        found >= candidates
+    });
+    last.map_or(hashes.len(), |last| last + 1)
 }

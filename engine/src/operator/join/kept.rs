@@ -7,10 +7,12 @@ use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 
 use super::appended::AppendedRows;
+use super::backlog::probes_until;
 use super::counted::CountedRows;
 use super::kept_state::VERSION;
 use super::pairs::Stored;
 use super::state::SIDES;
+use super::table::Table;
 use crate::graph::ChangelogMode;
 use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
@@ -152,17 +154,14 @@ impl Kept {
 
     /// Returns how many of these probes it takes to find so many candidates; all where they find fewer.
     pub(in crate::operator) fn probes_until(&self, hashes: &[u64], candidates: usize) -> usize {
-        if let KeptRows::Appended(appended) = &self.rows
-            && appended.table.alike_max() * hashes.len() < candidates
-        {
-            return hashes.len();
+        match &self.rows {
+            KeptRows::Appended(appended) => {
+                Table::probes_until(&[&appended.table], hashes, candidates)
+            }
+            KeptRows::Counted(_) => {
+                probes_until(hashes, candidates, |hash, found| self.find(hash, |_| *found += 1))
+            }
         }
-        let mut found = 0;
-        let last = hashes.iter().position(|hash| {
-            self.find(*hash, |_| found += 1);
-            found >= candidates
-        });
-        last.map_or(hashes.len(), |last| last + 1)
     }
 
     /// Notes that rows may get or lose partners.

@@ -4,6 +4,7 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use hashbrown::HashTable;
 
+use super::backlog::probes_until;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::held::{Ledger, Room};
 use crate::state::lists::Saved;
@@ -61,8 +62,24 @@ impl Table {
         &self.hashes
     }
 
+    /// Returns how many of these probes it takes to find so many candidates in tables; all where they find fewer.
+    pub(in crate::operator) fn probes_until(
+        tables: &[&Self],
+        hashes: &[u64],
+        candidates: usize,
+    ) -> usize {
+        if tables.iter().map(|table| table.alike_max()).sum::<usize>() * hashes.len() < candidates {
+            return hashes.len();
+        }
+        probes_until(hashes, candidates, |hash, found| {
+            for table in tables {
+                table.find(hash, |_| *found += 1);
+            }
+        })
+    }
+
     /// Returns a bound on the number of rows with one hash.
-    pub(super) fn alike_max(&self) -> usize {
+    fn alike_max(&self) -> usize {
         self.len() - self.heads.len() + 1
     }
 
