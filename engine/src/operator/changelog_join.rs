@@ -99,12 +99,12 @@ impl ChangelogJoin {
 
     /// Takes the oldest rows of the backlog, with their side and the hashes of their keys.
     fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
-        let Some((side, mut batch)) = self.backlog.0.pop_front() else { return Ok(None) };
+        let Some((side, mut batch)) = self.backlog.batches.pop_front() else { return Ok(None) };
         let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
         self.sides[1 - side].prepare(hashes.len());
         let rows = self.sides[1 - side].probes_until(&hashes, CANDIDATES_AT_ONCE);
         if rows < hashes.len() {
-            self.backlog.0.push_front((side, batch.slice(rows, hashes.len() - rows)));
+            self.backlog.batches.push_front((side, batch.slice(rows, hashes.len() - rows)));
             batch = batch.slice(0, rows);
             hashes.truncate(rows);
         }
@@ -132,6 +132,7 @@ impl ChangelogJoin {
             self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, stored));
         };
         if let Some(mut pairs) = probing.cursor.next(hashes.len(), find) {
+            self.backlog.candidates += pairs.len();
             self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
             self.probing = Some(probing);
             return Ok(());
@@ -361,8 +362,7 @@ impl Operator for ChangelogJoin {
         out: &mut Output,
     ) -> Result<()> {
         self.now = now;
-        self.backlog.0.push_back((port, batch));
-        if self.backlog.0.len() == 1 {
+        if self.backlog.push(port, batch) {
             self.begin(out)?;
         }
         self.resume(out)
@@ -370,7 +370,7 @@ impl Operator for ChangelogJoin {
 
     /// A row may meet one of any age.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        if let Some(expiry) = self.expiry.as_mut().filter(|_| self.backlog.0.is_empty()) {
+        if let Some(expiry) = self.expiry.as_mut().filter(|_| self.backlog.batches.is_empty()) {
             expiry.advance(watermark, &mut self.sides)?;
         }
         self.is_ending |= watermark == Watermark::MAX;
@@ -385,6 +385,7 @@ impl Operator for ChangelogJoin {
             }
         }
         self.now = now;
+        self.backlog.candidates = 0;
         self.begin(out)?;
         self.resume(out).map(|()| None)
     }
@@ -393,7 +394,7 @@ impl Operator for ChangelogJoin {
         self.sides
             .iter()
             .filter_map(Kept::next_sweep)
-            .chain(self.backlog.0.front().map(|_| AT_ONCE))
+            .chain(self.backlog.batches.front().map(|_| AT_ONCE))
             .min()
     }
 

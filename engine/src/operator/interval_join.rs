@@ -182,7 +182,7 @@ impl IntervalJoin {
 
     /// Begins to join the oldest rows of the backlog.
     fn begin(&mut self, out: &mut Output) -> Result<()> {
-        let Some((side, batch)) = self.backlog.0.pop_front() else { return Ok(()) };
+        let Some((side, batch)) = self.backlog.batches.pop_front() else { return Ok(()) };
         let mut arrived = self.admit(side, batch.rows(), out)?;
         let (all, numbers) = (arrived.rows.num_rows(), self.reached(side, &arrived.times));
         if all == 0 {
@@ -196,7 +196,9 @@ impl IntervalJoin {
         }
         let rows = Table::probes_until(&tables, &arrived.hashes, CANDIDATES_AT_ONCE);
         if rows < all {
-            self.backlog.0.push_front((side, Batch::insert(arrived.rows.slice(rows, all - rows))));
+            self.backlog
+                .batches
+                .push_front((side, Batch::insert(arrived.rows.slice(rows, all - rows))));
             arrived = arrived.take(&(0..rows as u32).collect::<Vec<_>>())?;
         }
         let found = vec![false; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
@@ -206,7 +208,7 @@ impl IntervalJoin {
 
     /// Lets the watermark that has come pass, unless rows from before it wait; returns that of the output.
     fn pass(&mut self, out: &mut Output) -> Result<Option<Watermark>> {
-        let Some(watermark) = self.held.take_if(|_| self.backlog.0.is_empty()) else {
+        let Some(watermark) = self.held.take_if(|_| self.backlog.batches.is_empty()) else {
             return Ok(None);
         };
         self.passed.advance(watermark.0);
@@ -233,6 +235,7 @@ impl IntervalJoin {
                 }
             };
             if let Some(pairs) = cursor.next(hashes.len(), find) {
+                self.backlog.candidates += pairs.len();
                 let table = Marked { table: &slice.table, marks: &mut slice.marks };
                 self.shape.settle(*side, rows, table, pairs, found, out)?;
                 return Ok(true);
@@ -379,8 +382,7 @@ impl Operator for IntervalJoin {
         if batch.weights().is_some() {
             return Err(Error::Internal("an interval join takes no retractions".to_owned()));
         }
-        self.backlog.0.push_back((port, batch));
-        if self.backlog.0.len() == 1 {
+        if self.backlog.push(port, batch) {
             self.begin(out)?;
         }
         self.resume(out)
@@ -399,15 +401,16 @@ impl Operator for IntervalJoin {
         _now: TimestampMs,
         out: &mut Output,
     ) -> Result<Option<Watermark>> {
-        if self.backlog.0.is_empty() {
+        if self.backlog.batches.is_empty() {
             return self.pass(out);
         }
+        self.backlog.candidates = 0;
         self.begin(out)?;
         self.resume(out).map(|()| None)
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {
-        (!self.backlog.0.is_empty() || self.held.is_some()).then_some(AT_ONCE)
+        (!self.backlog.batches.is_empty() || self.held.is_some()).then_some(AT_ONCE)
     }
 
     fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
@@ -428,7 +431,7 @@ impl Operator for IntervalJoin {
             self.keep(probing.side, &probing.arrived, &probing.found, out)?;
         }
         let is_ending = self.held == Some(Watermark::MAX);
-        if self.backlog.is_full() || is_ending && !self.backlog.0.is_empty() {
+        if self.backlog.is_full() || is_ending && !self.backlog.batches.is_empty() {
             out.pause();
             self.begin(out)?;
         } else if is_ending {
@@ -455,7 +458,7 @@ impl Operator for IntervalJoin {
         for side in 0..2 {
             let mut backlog = Backlog::default();
             backlog.read(self.side(side), state)?;
-            self.backlog.0.extend(backlog.0);
+            self.backlog.batches.extend(backlog.batches);
             let is_tracked = self.shape.roles[side].is_tracked();
             for (rows, found) in state::read(side, &self.shape.schemas[side], state)? {
                 let hashes = hash_keys(&rows, &self.keys[side])?;

@@ -282,3 +282,14 @@ fn rows_of_many_partners_are_put_off_and_the_watermark_waits_for_them() {
     assert_eq!(count(&mut test), 1024 * 1076);
     assert_eq!((test.operator().next_timer(), test.operator().memory_bytes()), (None, 0));
 }
+
+#[test]
+fn small_batches_are_put_off_once_they_have_had_many_partners_together() {
+    let mut test = join(spec(JoinType::Inner));
+    test.rows_at(0, &"+ 1 1 100 0\n".repeat(1024));
+    for _ in 0..9 {
+        assert_eq!(test.operator().next_timer(), None);
+        test.rows_at(1, &"+ 1 2 100 0\n".repeat(128));
+    }
+    assert_eq!(test.operator().next_timer(), Some(AT_ONCE));
+}

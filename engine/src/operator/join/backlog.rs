@@ -22,15 +22,25 @@ const BYTES_MAX: usize = 64 << 20;
 
 /// Batches with their sides, oldest first. They are state, so that a barrier need not wait for what comes of them.
 #[derive(Debug, Default)]
-pub(in crate::operator) struct Backlog(pub(in crate::operator) VecDeque<(usize, Batch)>);
+pub(in crate::operator) struct Backlog {
+    pub(in crate::operator) batches: VecDeque<(usize, Batch)>,
+    /// How many were looked at since the join's timer last fired.
+    pub(in crate::operator) candidates: usize,
+}
 
 impl Backlog {
+    /// Adds a batch and tells whether to begin with it at once: many small ones keep a barrier waiting as one large does.
+    pub(in crate::operator) fn push(&mut self, side: usize, batch: Batch) -> bool {
+        self.batches.push_back((side, batch));
+        self.batches.len() == 1 && self.candidates < CANDIDATES_AT_ONCE
+    }
+
     pub(in crate::operator) fn of_side(&self, side: usize) -> impl Iterator<Item = &Batch> {
-        self.0.iter().filter(move |(of, _)| *of == side).map(|(_, batch)| batch)
+        self.batches.iter().filter(move |(of, _)| *of == side).map(|(_, batch)| batch)
     }
 
     pub(in crate::operator) fn memory_bytes(&self) -> usize {
-        self.0.iter().map(|(_, batch)| batch.memory_bytes()).sum()
+        self.batches.iter().map(|(_, batch)| batch.memory_bytes()).sum()
     }
 
     pub(in crate::operator) fn is_full(&self) -> bool {
@@ -72,7 +82,7 @@ impl Backlog {
             let retracts = weights.values().contains(&-1);
             let batch =
                 if retracts { Batch::changes(rows, weights.clone())? } else { Batch::insert(rows) };
-            self.0.push_back((side.number, batch));
+            self.batches.push_back((side.number, batch));
         }
         Ok(())
     }
