@@ -16,18 +16,19 @@ pub type TimestampMs = i64;
 /// The length of a day.
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
-/// Returns how many nanoseconds the unit has that a type of times counts.
+/// Returns how many nanoseconds the unit has that a type of times or durations counts; 1 for other types.
 #[must_use]
 pub fn nanos_of_unit(data_type: &DataType) -> i64 {
     match data_type {
-        DataType::Timestamp(unit, _) | DataType::Time32(unit) | DataType::Time64(unit) => {
-            match unit {
-                TimeUnit::Second => 1_000_000_000,
-                TimeUnit::Millisecond => 1_000_000,
-                TimeUnit::Microsecond => 1000,
-                TimeUnit::Nanosecond => 1,
-            }
-        }
+        DataType::Timestamp(unit, _)
+        | DataType::Time32(unit)
+        | DataType::Time64(unit)
+        | DataType::Duration(unit) => match unit {
+            TimeUnit::Second => 1_000_000_000,
+            TimeUnit::Millisecond => 1_000_000,
+            TimeUnit::Microsecond => 1000,
+            TimeUnit::Nanosecond => 1,
+        },
         _ => 1,
     }
 }

@@ -20,6 +20,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::scalar::{Body, Returns, Scalar};
+use crate::time::nanos_of_unit;
 
 /// Returns how long an interval or duration is, in nanoseconds.
 pub const INTERVAL_LENGTH: &str = "interval_length";
@@ -132,13 +133,8 @@ fn lengths_of(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
 /// Returns how long intervals or durations are, in nanoseconds.
 fn lengths(column: &ArrayRef) -> Result<Decimal128Array> {
     Ok(match column.data_type() {
-        DataType::Duration(unit) => {
-            let nanos_per_unit = match unit {
-                TimeUnit::Second => 1_000_000_000,
-                TimeUnit::Millisecond => 1_000_000,
-                TimeUnit::Microsecond => 1000,
-                TimeUnit::Nanosecond => 1,
-            };
+        DataType::Duration(_) => {
+            let nanos_per_unit = i128::from(nanos_of_unit(column.data_type()));
             let counts = cast(column, &DataType::Int64)?;
             counts.as_primitive::<Int64Type>().unary(|count| i128::from(count) * nanos_per_unit)
         }
