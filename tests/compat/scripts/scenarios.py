@@ -1,0 +1,384 @@
+"""The items of an entry: what a cluster does before it is stopped, and what it does afterwards."""
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+import inputs
+import jobs
+from checkpoints import describe_state, latest_manifests
+from cluster import Cluster, checkpoint_of, wait_until
+from jobs import Job
+
+Command = list[str]
+
+
+def query(sql: str) -> Command:
+    return ["sql", "--format", "csv", "-c", sql]
+
+
+class Scenario:
+    """Runs twice: once up to the stop, and once without a stop to get the expected rows."""
+
+    masters: Sequence[str] = ("m1",)
+    worker_after_restart = "w1"
+    # Whether the nodes are killed instead of stopped.
+    crashes = False
+    # Whether the stopped master's log is replaced by a snapshot, to keep the archive small.
+    compacts = False
+    # Files of the working directory that are archived beside the data directories.
+    kept: Sequence[str] = ()
+
+    def __init__(self, name: str, running: Sequence[Job] = ()) -> None:
+        self.name = name
+        self.jobs = list(running)
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        """Does everything before the stop."""
+        raise NotImplementedError
+
+    def stored_checks(self) -> dict[str, Command]:
+        """Returns commands whose output is the same before the stop and after the restart."""
+        return {}
+
+    def restores(self) -> list[Command]:
+        """Returns the commands that resume jobs which do not resume by themselves."""
+        return []
+
+    def commands(self) -> list[Command]:
+        """Returns the commands that follow the restores, such as adding the remaining input."""
+        return []
+
+    def final_checks(self) -> dict[str, Command]:
+        """Returns commands that read the final results."""
+        return {insert.table: query(insert.check()) for job in self.jobs for insert in job.inserts}
+
+    def state(self, cluster: Cluster) -> dict[str, list[str]]:
+        """Describes the checkpoint of each job, after verifying it."""
+        with ThreadPoolExecutor() as pool:
+            states = list(pool.map(lambda job: self.state_of(cluster, job), self.jobs))
+        return {job.name: state for job, state in zip(self.jobs, states, strict=True)}
+
+    def state_of(self, cluster: Cluster, job: Job) -> list[str]:
+        manifests = latest_manifests(cluster, job.name)
+        lines = [line for manifest in manifests for line in describe_state(cluster, manifest)]
+        own = [line for line in lines if job.operator in line.split()[0]]
+        if job.operator and not any(self.is_enough(job, line) for line in own):
+            raise RuntimeError(f"job {job.name} lacks the state of {job.operator}: {lines}")
+        return lines
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        """Tells whether an operator's line of `describe_state` is what this item is for."""
+        return not state.endswith("empty")
+
+    def submit(self, cluster: Cluster, submitted: Sequence[Job]) -> None:
+        def submit_one(job: Job) -> None:
+            cluster.write(f"scripts/{job.name}.sql", job.script())
+            cluster.run(*submit(job))
+
+        with ThreadPoolExecutor(len(submitted)) as pool:
+            list(pool.map(submit_one, submitted))
+
+
+def submit(job: Job, *flags: str) -> Command:
+    return ["submit", f"scripts/{job.name}.sql", "--name", job.name, *flags]
+
+
+def cancel(cluster: Cluster, job: Job) -> None:
+    cluster.run("cancel", cluster.job(job.name)["job"])
+
+
+class Streams(Scenario):
+    """Submitted jobs over monitored directories, which resume when their cluster restarts."""
+
+    compacts = True
+
+    def tables(self) -> list[str]:
+        return [name for name in inputs.STREAMS if any(name in job.sources() for job in self.jobs)]
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(inputs.NAMES)
+        cluster.put("/in/names.csv", inputs.NAMES_CSV)
+        for part in range(inputs.LAST_PART):
+            for table in self.tables():
+                cluster.put(f"/in/{table}/{part}.csv", inputs.part_of(table, part))
+            if part == 0:
+                self.submit(cluster, self.jobs)
+            cluster.settle()
+            self.after_part(cluster, part, will_stop)
+        for table in self.tables():
+            cluster.write(f"input/{table}.csv", inputs.part_of(table, inputs.LAST_PART))
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        """Runs when the jobs have checkpointed a part of the input."""
+
+    def stored_checks(self) -> dict[str, Command]:
+        return Scenario.final_checks(self)
+
+    def commands(self) -> list[Command]:
+        return [
+            ["fs", "put", f"input/{table}.csv", f"/in/{table}/{inputs.LAST_PART}.csv"]
+            for table in self.tables()
+        ]
+
+    def is_enough(self, job: Job, state: str) -> bool:
+        needs_chain = job.name not in jobs.WITHOUT_CHAIN
+        return state.count("delta") > 1 if needs_chain else super().is_enough(job, state)
+
+
+class Restores(Streams):
+    """A cancelled job, a savepoint, and a followed file."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name, [jobs.CANCELLED, jobs.SAVED, jobs.FOLLOWED])
+        self.savepoint = ""
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.put("/in/followed.log", '{"k":"ant"}\n{"k":"bee"}\n{"k":"ant"}\n')
+        cluster.write("input/followed.log", '{"k":"ant"}\n{"k":"cat"}\n')
+        cluster.write("scripts/forked.sql", jobs.FORKED.script())
+        super().begin(cluster, will_stop)
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        if part == 0:
+            # The job's checkpoints get an ancestor.
+            if will_stop:
+                cancel(cluster, jobs.CANCELLED)
+                cluster.run(*submit(jobs.CANCELLED, "--restore"))
+            # The first window closes later, so a restore has to roll back its commit.
+            self.savepoint = cluster.run("savepoint", cluster.job("saved")["job"]).strip()
+        if part == inputs.LAST_PART - 1 and will_stop:
+            cancel(cluster, jobs.CANCELLED)
+            cancel(cluster, jobs.SAVED)
+
+    def restores(self) -> list[Command]:
+        return [submit(jobs.CANCELLED, "--restore"), submit(jobs.SAVED, "--from", self.savepoint)]
+
+    def commands(self) -> list[Command]:
+        return [
+            submit(jobs.FORKED, "--from", self.savepoint),
+            ["fs", "append", "input/followed.log", "/in/followed.log"],
+            *super().commands(),
+        ]
+
+    def final_checks(self) -> dict[str, Command]:
+        return super().final_checks() | {"forked": query(jobs.FORKED.inserts[0].check())}
+
+
+LOG_LINES = "".join(f"compat line {n} of the imported log\n" for n in range(20))
+LOGS = ["logs", "--grep", "^compat line", "--fields", "node,level,message"]
+
+
+class ThreeMasters(Streams):
+    """Three masters that crash, with a snapshot of their log and log segments in SDFS."""
+
+    masters = ("m1", "m2", "m3")
+    # The old worker stays away, so its log lines have to come from SDFS.
+    worker_after_restart = "w2"
+    crashes = True
+    compacts = False
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.write("imported.log", LOG_LINES)
+        for node in ("m2", "w1"):
+            cluster.run("logs", "import", "imported.log", "--node", node)
+        super().begin(cluster, will_stop)
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        if part == inputs.LAST_PART - 1 and will_stop:
+            cluster.force_snapshot(self.masters)
+
+    def stored_checks(self) -> dict[str, Command]:
+        return super().stored_checks() | {"logs": LOGS}
+
+
+class Backup(Streams):
+    """A backup of the masters, taken while a job runs. No data directory is kept."""
+
+    kept = ("backup",)
+    compacts = False
+
+    def after_part(self, cluster: Cluster, part: int, will_stop: bool) -> None:
+        if part == inputs.LAST_PART - 1:
+            cluster.run("masters", "backup", "backup")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return super().stored_checks() | {"catalog": query("DESCRIBE names")}
+
+
+class Bounded(Scenario):
+    """Jobs that are stopped part of the way through bounded input."""
+
+    def __init__(self, name: str, running: Sequence[Job], resumes_itself: bool) -> None:
+        super().__init__(name, running)
+        self.resumes_itself = resumes_itself
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.put("/in/names.csv", inputs.NAMES_CSV)
+        self.submit(cluster, self.jobs)
+
+        def is_far_enough() -> bool:
+            submitted = [job for job in cluster.jobs() if job["state"] == "running"]
+            return len(submitted) == len(self.jobs) and all(
+                checkpoint_of(job) >= 5 for job in submitted
+            )
+
+        if will_stop:
+            wait_until("all jobs have taken five checkpoints", is_far_enough)
+
+    def restores(self) -> list[Command]:
+        return [] if self.resumes_itself else [submit(job, "--restore") for job in self.jobs]
+
+
+class InsideFiles(Scenario):
+    """Jobs that were cancelled in the middle of a CSV file and of a Parquet file."""
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.put("/in/long_csv/long.csv", inputs.LONG_CSV)
+        for kind in ("csv", "parquet"):
+            cluster.sql(inputs.long_file(kind))
+        cluster.sql(
+            "SET 'parallelism.default' = '1'; INSERT INTO long_parquet SELECT * FROM long_csv"
+        )
+        for job in self.jobs:
+            self.submit(cluster, [job])
+            if will_stop:
+                while not (progress := cluster.job(job.name))["rows_in"]:
+                    pass
+                # The next checkpoint may have begun before the first row.
+                while checkpoint_of(cluster.job(job.name)) < checkpoint_of(progress) + 2:
+                    pass
+                cancel(cluster, job)
+
+    def state_of(self, cluster: Cluster, job: Job) -> list[str]:
+        (source,) = latest_manifests(cluster, job.name)[0]["sources"].values()
+        positions = [split["position"] for split in source["splits"] if not split["finished"]]
+        if not positions:
+            raise RuntimeError(f"job {job.name} read all of its file before it was stopped")
+        return super().state_of(cluster, job) + positions
+
+    def restores(self) -> list[Command]:
+        return [submit(job, "--restore") for job in self.jobs]
+
+
+def table(name: str, columns: str, options: str, partitions: str = "") -> str:
+    return (
+        f"CREATE TABLE {name} ({columns}) {partitions} WITH ('connector' = 'filesystem', "
+        f"'path' = 'sdfs:///tables/{name}', {options})"
+    )
+
+
+LOCAL_TABLE = (
+    "CREATE TEMPORARY TABLE on_disk (n INT) WITH ('connector' = 'filesystem', "
+    "'path' = 'local', 'format' = 'csv');"
+)
+CATALOG = [
+    table("packed", "n INT", "'format' = 'csv'"),
+    table("replaced", "n INT, day STRING", "'format' = 'parquet'", "PARTITIONED BY (day)"),
+    table("zipped", "n INT, s STRING", "'format' = 'json', 'compression' = 'gzip'"),
+    table(
+        "typed",
+        "n BIGINT NOT NULL, price DECIMAL(10, 2), ok BOOLEAN, `day` DATE, tags ARRAY<STRING>, "
+        "place ROW<x DOUBLE, y DOUBLE>, ts TIMESTAMP(3), twice AS n * 2, "
+        "WATERMARK FOR ts AS ts - INTERVAL '5' SECOND",
+        "'format' = 'json'",
+    ),
+    "CREATE FUNCTION plus_tax(price DECIMAL(10, 2)) RETURNS DECIMAL(12, 2) RETURN price * 1.25",
+    "CREATE FUNCTION label(n BIGINT) RETURNS STRING "
+    "RETURN CONCAT('#', CAST(plus_tax(CAST(n AS DECIMAL(10, 2))) AS STRING))",
+    "CREATE VIEW taxed AS SELECT label(n) AS label, plus_tax(price) AS gross FROM typed",
+    "CREATE VIEW gross_total AS SELECT COUNT(*) AS n, SUM(gross) AS total FROM taxed",
+]
+TYPED = (
+    '{"n":1,"price":9.96,"ok":true,"day":"2020-01-02","tags":["a","b"],'
+    '"place":{"x":1.5,"y":2},"ts":"2020-01-02 03:04:05.678"}\n{"n":2,"ts":"2020-01-03 00:00:00"}\n'
+)
+
+
+class Catalog(Scenario):
+    """Tables, views and functions, and tables with long commit logs."""
+
+    kept = ("local",)
+    # adb8e90 has neither logs nor packs.
+    has_logs = False
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        for statement in CATALOG:
+            cluster.sql(statement)
+        cluster.put("/tables/typed/rows.json", TYPED)
+        numbers = [f"INSERT INTO packed VALUES ({n});" for n in range(1, 113)]
+        days = [f"INSERT INTO replaced VALUES ({n}, 'day {n % 3}');" for n in range(1, 24)]
+        days[11] = "INSERT OVERWRITE replaced VALUES (100, 'day 0'), (101, 'a/b');"
+        cluster.sql("".join(numbers + days) + "INSERT INTO zipped VALUES (1, 'é'), (2, NULL)")
+        cluster.sql(LOCAL_TABLE + "".join(f"INSERT INTO on_disk VALUES ({n});" for n in range(12)))
+        self.has_logs = cluster.has_names
+        if self.has_logs:
+            self.delete_packed_commits(cluster)
+            cluster.write("imported.log", LOG_LINES)
+            cluster.run("logs", "import", "imported.log", "--node", "m1")
+
+    def delete_packed_commits(self, cluster: Cluster) -> None:
+        """Deletes the commits that packs replace, as a writer does ten minutes later."""
+        folder = "/tables/packed/_commits"
+        names = cluster.names_in(folder)
+        ranges = {name: [int(n) for n in name.split("-")] for name in names if name[0].isdigit()}
+        replaced = [
+            f"{folder}/{name}"
+            for name, own in ranges.items()
+            if any(
+                pack != own and pack[0] <= own[0] and own[-1] <= pack[-1]
+                for pack in ranges.values()
+            )
+        ]
+        if len(replaced) < 100:
+            raise RuntimeError(f"the commits of {folder} are not packed: {names}")
+        cluster.run("fs", "rm", *replaced)
+
+    def stored_checks(self) -> dict[str, Command]:
+        checks = {
+            "tables": query("SHOW TABLES"),
+            "typed": query(
+                "SELECT n, price, ok, `day`, tags[2] AS tag, place.x AS x, ts, twice FROM typed"
+            ),
+            "view": query("SELECT * FROM taxed"),
+            "view of a view": query("SELECT * FROM gross_total"),
+            "function": query("SELECT label(4) AS label"),
+            "zipped": query("SELECT * FROM zipped"),
+        }
+        return checks | self.final_checks() | ({"logs": LOGS} if self.has_logs else {})
+
+    def commands(self) -> list[Command]:
+        inserts = (
+            "INSERT INTO packed VALUES (1000); INSERT INTO replaced VALUES (1000, 'day 1');"
+            f"{LOCAL_TABLE} INSERT OVERWRITE on_disk VALUES (1000)"
+        )
+        return [["sql", "-c", inserts]]
+
+    def final_checks(self) -> dict[str, Command]:
+        return {
+            "packed": query("SELECT COUNT(*) AS n, SUM(n) AS total FROM packed"),
+            "replaced": query("SELECT * FROM replaced"),
+            "local": query(f"{LOCAL_TABLE} SELECT * FROM on_disk"),
+        }
+
+
+def scenarios(is_adb8e90: bool) -> list[Scenario]:
+    """Returns the items that a release can produce."""
+    every_release = [Catalog("catalog"), InsideFiles("inside_files", jobs.LONG_FILES)]
+    if is_adb8e90:
+        return [
+            *every_release,
+            Bounded("aggregates", jobs.PACED_AGGREGATES, resumes_itself=False),
+            Bounded("joins", jobs.PACED_JOINS, resumes_itself=False),
+        ]
+    return [
+        *every_release,
+        Streams("aggregates", jobs.AGGREGATES),
+        Streams("windows", jobs.WINDOWS),
+        Streams("joins", jobs.JOINS),
+        Streams("ranks", jobs.RANKS),
+        Streams("tables", jobs.TABLES),
+        Restores("restores"),
+        Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
+        ThreeMasters("three_masters", [jobs.GROUP_BY]),
+        Backup("backup", [jobs.SMALL]),
+    ]
