@@ -1,18 +1,18 @@
 //! The graph as a whole: stages, edges, sources and sinks.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use datafusion::execution::TaskContext;
 use rainstorm_engine::graph::{
-    ChangelogMode, Edge, JobGraph, JobSettings, Partitioning, RestartStrategy, SinkSpec,
-    SinkTarget, SourceSpec, Stage, WatermarkSpec,
+    ChangelogMode, Edge, JobGraph, Partitioning, SinkSpec, SinkTarget, SourceSpec, Stage,
+    WatermarkSpec,
 };
-use rainstorm_engine::{Error, OperatorId, Result, StageId};
+use rainstorm_engine::{OperatorId, Result, StageId};
 use rainstorm_proto::graph as proto;
 use rainstorm_proto::graph::edge::Partitioning as Wire;
 
 use super::expression::{self, Decoder};
+use super::settings::{decode_settings, encode_settings};
 use super::{index, indices, missing, operator, query, schema, to_wire};
 
 /// Encodes a graph for the wire.
@@ -44,35 +44,6 @@ pub fn decode_graph(graph: &proto::JobGraph, functions: &TaskContext) -> Result<
     };
     graph.check()?;
     Ok(graph)
-}
-
-fn encode_settings(settings: &JobSettings) -> proto::Settings {
-    let millis = |duration: Duration| duration.as_millis() as u64;
-    proto::Settings {
-        checkpoint_interval_ms: settings.checkpoint_interval.map(millis),
-        idle_timeout_ms: settings.idle_timeout.map(millis),
-        stays_open_ms: settings.stays_open.map(millis),
-        buffer_timeout_us: settings.buffer_timeout.as_micros() as u64,
-        memory_budget_bytes: settings.memory_budget_bytes as u64,
-        state_ttl_ms: settings.state_ttl.map(millis),
-        key_groups: settings.key_groups.into(),
-    }
-}
-
-fn decode_settings(settings: &proto::Settings) -> Result<JobSettings> {
-    Ok(JobSettings {
-        checkpoint_interval: settings.checkpoint_interval_ms.map(Duration::from_millis),
-        idle_timeout: settings.idle_timeout_ms.map(Duration::from_millis),
-        stays_open: settings.stays_open_ms.map(Duration::from_millis),
-        buffer_timeout: Duration::from_micros(settings.buffer_timeout_us),
-        memory_budget_bytes: settings.memory_budget_bytes as usize,
-        state_ttl: settings.state_ttl_ms.map(Duration::from_millis),
-        key_groups: u16::try_from(settings.key_groups)
-            .map_err(|_| Error::Invalid(format!("{} key groups", settings.key_groups)))?,
-        // The master's business.
-        restarts: RestartStrategy::default(),
-        failed_checkpoints_max: None,
-    })
 }
 
 fn encode_stage(stage: &Stage) -> Result<proto::Stage> {

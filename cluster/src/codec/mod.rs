@@ -10,6 +10,7 @@ mod graph;
 mod operator;
 mod query;
 mod schema;
+mod settings;
 
 pub use functions::functions;
 pub use graph::{decode_graph, encode_graph};

@@ -296,6 +296,8 @@ fn graph() -> JobGraph {
     let settings = JobSettings {
         idle_timeout: Some(std::time::Duration::from_millis(1500)),
         stays_open: Some(std::time::Duration::from_millis(2500)),
+        restarts: rainstorm_engine::graph::RestartStrategy::none(),
+        failed_checkpoints_max: Some(3),
         ..JobSettings::default()
     };
     JobGraph { stages, edges, settings }
