@@ -5,11 +5,16 @@
 //! of their operator's input, connectors are named with their options.
 
 mod call;
+mod canonical;
 mod changes;
 mod check;
+mod clauses;
+mod dataflow;
 mod facts;
 mod fields;
+mod identity;
 mod join;
+mod lineage;
 mod operator;
 mod order;
 mod restart;
@@ -25,9 +30,15 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_expr::PhysicalExpr;
 
 pub use self::call::AggregateCall;
+pub use self::canonical::data_type as canonical_type;
 pub use self::changes::{ChangelogMode, Emit};
+pub use self::clauses::Clauses;
+pub use self::dataflow::{Node, NodeKind};
 pub use self::facts::{Facts, Needs, Origins};
 pub use self::fields::Value;
+pub(crate) use self::identity::ids_of;
+pub use self::identity::{hash_of, structural_ids};
+pub use self::lineage::{Lineage, Term, lineages};
 pub use self::operator::*;
 pub use self::order::SortKey;
 pub(crate) use self::order::goes_by_order;

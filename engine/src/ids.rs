@@ -39,8 +39,8 @@ impl StageId {
     }
 }
 
-/// Names an operator across runs, so that its state finds it again: derived by the planner from
-/// the operator's path in the plan and its signature.
+/// Names an operator across runs, so that its state finds it again: a hash of the operator's
+/// signature and of its inputs (see [`crate::graph::structural_ids`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct OperatorId(pub u64);
 

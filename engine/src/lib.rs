@@ -17,6 +17,7 @@
 //! - [`views`]: keeps string views from holding on to more than they show
 //! - [`operator`]: what is done to rows, one operator per file
 //! - [`state`]: what operators keep, and how it is written into checkpoints
+//! - [`migration`]: how checkpoints of earlier releases are read
 //! - [`memory`]: the budget of what operators and tasks hold
 //! - [`task`]: how a subtask runs: channels, alignment of barriers, flushing
 //! - [`row_kinds`]: changes as people see them
@@ -38,6 +39,7 @@ pub mod held;
 mod ids;
 mod map_entries;
 pub mod memory;
+pub mod migration;
 mod opaque;
 pub mod operator;
 mod row_kind;

@@ -4,13 +4,14 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, FieldRef, Schema};
+use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::logical_expr::AggregateUDF;
 use datafusion::physical_expr::expressions::CaseExpr;
 use datafusion::physical_expr::{PhysicalExprRef, PhysicalSortExpr};
 
+use super::canonical;
 use super::fields::fields;
-use super::words::{list, names, optional, sql, terse};
+use super::words::{list, names, terse};
 use crate::function::aggregate_name;
 use crate::wording::expression_sql;
 
@@ -57,21 +58,20 @@ impl AggregateCall {
         text
     }
 
-    pub(super) fn signature(&self) -> String {
-        let order = self.order_by.iter().map(|sort| {
-            let options = sort.options;
-            format!("{} {} {}", expression_sql(&sort.expr), options.descending, options.nulls_first)
-        });
-        let order = terse(order);
-        // What a result is called makes no difference, of which type it is does.
-        let result: &DataType = self.output.data_type();
+    pub(super) fn signature(&self, inputs: &[SchemaRef]) -> String {
+        let order = terse(self.order_by.iter().map(|sort| {
+            let SortOptions { descending, nulls_first } = sort.options;
+            format!("{} {descending} {nulls_first}", canonical::expression(&sort.expr, inputs))
+        }));
+        // The result's type matters, its name does not.
         format!(
-            "{}({}) distinct={} order=[{order}] filter=[{}] nulls={} -> {result}",
+            "{}({}) distinct={} order=[{order}] filter=[{}] nulls={} -> {}",
             self.function.name(),
-            terse(sql(&self.args)),
+            canonical::expressions(&self.args, inputs),
             self.distinct,
-            optional(self.filter.as_ref()),
+            canonical::optional(self.filter.as_ref(), inputs),
             !self.ignore_nulls,
+            canonical::data_type(self.output.data_type()),
         )
     }
 }
@@ -81,8 +81,8 @@ pub(super) fn explain_groups(keys: &[usize], calls: &[AggregateCall], rows: &Sch
     format!("keys [{}], [{calls}]", list(names(keys, rows)))
 }
 
-pub(super) fn calls_signature(calls: &[AggregateCall]) -> String {
-    terse(calls.iter().map(AggregateCall::signature))
+pub(super) fn calls_signature(calls: &[AggregateCall], inputs: &[SchemaRef]) -> String {
+    terse(calls.iter().map(|call| call.signature(inputs)))
 }
 
 /// Returns an aggregate's argument without the guard by which FILTER keeps it from being evaluated.

@@ -4,10 +4,10 @@ use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 
-use super::OperatorNode;
 use super::check::check_columns;
 use super::fields::variants;
-use super::words::{optional, terse};
+use super::words::terse;
+use super::{OperatorNode, canonical};
 use crate::Result;
 use crate::wording::expression_sql;
 
@@ -43,7 +43,7 @@ impl Condition<'_> {
     }
 
     pub(super) fn signature(&self, inputs: &[SchemaRef]) -> [String; 2] {
-        [terse(self.keys(inputs, "=")), optional(self.filter)]
+        [terse(self.keys(inputs, "=")), canonical::optional(self.filter, inputs)]
     }
 
     fn keys(&self, inputs: &[SchemaRef], equal: &str) -> impl Iterator<Item = String> {

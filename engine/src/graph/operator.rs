@@ -65,10 +65,10 @@ pub trait Spec {
     /// Says what it does, as EXPLAIN does behind its name.
     fn explain(&self, inputs: &[SchemaRef]) -> String;
 
-    /// Returns the words that its id is made of: what makes a difference to what is kept, and nothing else.
+    /// Returns the strings that its id is hashed from: everything that its state depends on, and nothing else.
     ///
-    /// They are not those of EXPLAIN, which may be said better one day: operators have to find their state again in
-    /// whatever release. A test holds the ids of some queries fast.
+    /// They must stay the same in every release, so they use the canonical form of expressions and types, never the
+    /// wording of EXPLAIN. Columns are referred to by their names in `inputs`, which are digests of their lineage.
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String>;
 }
 

@@ -22,7 +22,3 @@ pub(super) fn names(columns: &[usize], schema: &Schema) -> impl Iterator<Item = 
 pub(super) fn sql(exprs: &[PhysicalExprRef]) -> impl Iterator<Item = String> {
     exprs.iter().map(expression_sql)
 }
-
-pub(super) fn optional(expr: Option<&PhysicalExprRef>) -> String {
-    expr.map(expression_sql).unwrap_or_default()
-}

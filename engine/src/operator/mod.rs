@@ -53,6 +53,7 @@ use crate::memory::{Hold, MemoryBudget};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 pub use build::build;
+pub(crate) use group_columns::exact_sum_bytes;
 pub use split::split_window_aggregates;
 pub(crate) use window::milliseconds;
 

@@ -34,6 +34,7 @@ use arrow::datatypes::{Field, Schema};
 use crate::connector::SplitState;
 use crate::held::{own_bytes, row_bytes};
 use crate::memory::Hold;
+use crate::migration::Upgrader;
 use crate::{OperatorId, Result, views};
 pub use merge::{Merger, StateTables, gather};
 use slots::SlotSet;
@@ -289,6 +290,7 @@ impl AddAssign for Counts {
 pub struct StateReader {
     tables: Vec<StateTable>,
     key_groups: Range<u16>,
+    upgrader: Option<Upgrader>,
 }
 
 impl StateReader {
@@ -296,7 +298,12 @@ impl StateReader {
     /// `key_groups` are left out when they are read.
     #[must_use]
     pub fn new(tables: Vec<StateTable>, key_groups: Range<u16>) -> Self {
-        Self { tables, key_groups }
+        Self { tables, key_groups, upgrader: None }
+    }
+
+    /// Converts tables of earlier versions while they are read.
+    pub(crate) fn upgraded_by(self, upgrader: Upgrader) -> Self {
+        Self { upgrader: Some(upgrader), ..self }
     }
 
     /// Tells whether nothing was written.
@@ -308,7 +315,7 @@ impl StateReader {
     /// Returns the rows of a keyed table that belong to this subtask's key groups.
     ///
     /// # Errors
-    /// `Restore` where the table has another version.
+    /// `Restore` where the table has a newer version, or an older one that cannot be upgraded.
     pub fn keyed(&self, name: &str, version: u16) -> Result<Vec<RecordBatch>> {
         self.read(name, version)
     }
@@ -316,7 +323,7 @@ impl StateReader {
     /// Returns the rows that all subtasks wrote into a list.
     ///
     /// # Errors
-    /// `Restore` where the table has another version.
+    /// `Restore` where the table has a newer version, or an older one that cannot be upgraded.
     pub fn list(&self, name: &str, version: u16) -> Result<Vec<RecordBatch>> {
         self.read(name, version)
     }
@@ -326,10 +333,13 @@ impl StateReader {
         let named = self.tables.iter().filter(|table| table.name == name);
         let named = named.map(|table| (OperatorId(0), table.clone())).collect();
         for (_, mut table) in Merger::default().older(named)? {
-            if table.version != version {
+            let stored = table.version;
+            let upgrader =
+                self.upgrader.as_ref().filter(|_| Upgrader::upgrades(name, stored..version));
+            if stored != version && upgrader.is_none() {
                 return Err(crate::Error::Restore {
                     what: format!("state table {name}"),
-                    reason: format!("it has version {}, this build reads {version}", table.version),
+                    reason: format!("it has version {stored}, this build reads {version}"),
                 });
             }
             if table.kind != StateKind::Full {
@@ -339,7 +349,11 @@ impl StateReader {
             let rows = table.of_key_groups(|group| self.key_groups.contains(&group))?.rows;
             if rows.num_rows() > 0 {
                 let rows = narrow::widen(&rows);
-                found.push(rows.map_err(|error| crate::Error::compute("widen state", error))?);
+                let rows = rows.map_err(|error| crate::Error::compute("widen state", error))?;
+                found.push(match upgrader {
+                    Some(upgrader) => upgrader.upgrade(name, stored..version, rows)?,
+                    None => rows,
+                });
             }
         }
         Ok(found)

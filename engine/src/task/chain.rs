@@ -9,6 +9,7 @@ use crate::batch::Batch;
 use crate::function;
 use crate::graph::OperatorNode;
 use crate::memory::{Holding, MemoryBudget};
+use crate::migration::Upgrader;
 use crate::operator::{self, Operator, OperatorContext, Output};
 use crate::state::{Counts, StateReader, StateTable, StateWriter, TaskSnapshot};
 use crate::time::{TimestampMs, Watermark};
@@ -87,7 +88,9 @@ impl Chain {
         for node in nodes {
             let mut operator = operator::build(node, context)?;
             if let Some(tables) = state.remove(&node.id) {
-                operator.restore(&StateReader::new(tables, context.key_groups.clone()))?;
+                let state = StateReader::new(tables, context.key_groups.clone());
+                operator
+                    .restore(&state.upgraded_by(Upgrader::new(node, context.key_group_count)))?;
             }
             let name = node.spec.facts().name;
             let output = Output::of(name, Arc::clone(memory));

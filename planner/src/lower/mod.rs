@@ -4,7 +4,6 @@ mod aggregate;
 mod distribution;
 mod expr;
 mod flow;
-mod identity;
 mod join;
 mod join_words;
 mod materialize;

@@ -9,12 +9,11 @@ use datafusion::error::Result;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use rainstorm_engine::graph::{
-    Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, SourceSpec, Stage,
+    Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning, Stage,
 };
 use rainstorm_engine::{OperatorId, StageId};
 
 use super::flow::{Distribution, FlowId, FlowKind, FlowNode, Port};
-use super::identity;
 
 /// Drops what feeds nothing and joins projections that follow each other.
 pub(super) fn tidy(nodes: &mut Vec<FlowNode>) -> Result<()> {
@@ -163,11 +162,10 @@ fn over_input(expr: &Arc<dyn PhysicalExpr>, inner: &Exprs) -> Result<Arc<dyn Phy
 
 /// Cuts a flow into stages.
 pub(super) fn cut(nodes: &[FlowNode], settings: JobSettings) -> JobGraph {
-    let ids = identity::ids(nodes);
     let readers = readers(nodes);
     let mut graph = JobGraph { stages: Vec::new(), edges: Vec::new(), settings };
     let mut stage_of: Vec<StageId> = Vec::with_capacity(nodes.len());
-    for (index, node) in nodes.iter().enumerate() {
+    for node in nodes {
         let chained = chained_input(nodes, &readers, node).map(|FlowId(input)| stage_of[input]);
         let stage = chained.unwrap_or_else(|| {
             let id = StageId(graph.stages.len() as u32);
@@ -182,8 +180,9 @@ pub(super) fn cut(nodes: &[FlowNode], settings: JobSettings) -> JobGraph {
             id
         });
         stage_of.push(stage);
-        put(&mut graph.stages[stage.index()], nodes, node, ids[index]);
+        put(&mut graph.stages[stage.index()], nodes, node);
     }
+    graph.assign_ids();
     graph
 }
 
@@ -232,37 +231,20 @@ fn partitioning(from: &FlowNode, to: &FlowNode, distribution: &Distribution) -> 
     }
 }
 
-fn put(stage: &mut Stage, nodes: &[FlowNode], node: &FlowNode, id: OperatorId) {
+fn put(stage: &mut Stage, nodes: &[FlowNode], node: &FlowNode) {
     match &node.kind {
-        FlowKind::Source(spec) => stage.source = Some(numbered(spec, id)),
-        FlowKind::Sink(spec) => {
-            let mut spec = spec.as_ref().clone();
-            spec.id = id;
-            stage.sink = Some(spec);
-        }
+        FlowKind::Source(spec) => stage.source = Some(spec.as_ref().clone()),
+        FlowKind::Sink(spec) => stage.sink = Some(spec.as_ref().clone()),
         FlowKind::Operator(spec) => {
             let input = |port: &Port| {
                 port.from.first().map(|FlowId(input)| Arc::clone(&nodes[*input].schema))
             };
             stage.chain.push(OperatorNode {
-                id,
+                id: OperatorId(0),
                 spec: spec.clone(),
                 inputs: node.ports.iter().filter_map(input).collect(),
                 output: Arc::clone(&node.schema),
             });
         }
     }
-}
-
-/// Gives a source its id, and its preparing operators ids that follow from it.
-fn numbered(spec: &SourceSpec, id: OperatorId) -> SourceSpec {
-    let mut spec = spec.clone();
-    spec.id = id;
-    for (index, step) in spec.prepare.iter_mut().enumerate() {
-        let mut hash = identity::Hasher::new();
-        hash.write(&id.0.to_le_bytes());
-        hash.write(&(index as u64).to_le_bytes());
-        step.id = OperatorId(hash.finish());
-    }
-    spec
 }

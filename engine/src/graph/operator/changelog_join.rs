@@ -7,6 +7,7 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::check::{check_columns, ensure};
 use crate::graph::fields::fields;
 use crate::graph::join::Condition;
@@ -87,6 +88,6 @@ impl Spec for ChangelogJoinSpec {
         let [keys, filter] = self.condition().signature(inputs);
         let nulls = if self.equal_nulls { " equal nulls" } else { "" };
         let how = self.inputs.map(ChangelogMode::signature).join(" ") + nulls;
-        vec!["changelog-join".to_owned(), self.join_type.to_string(), how, keys, filter]
+        vec!["changelog-join".to_owned(), canonical::join_type(self.join_type), how, keys, filter]
     }
 }

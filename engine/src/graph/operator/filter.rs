@@ -4,6 +4,7 @@ use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::{Facts, OperatorNode, Spec};
 use crate::wording::expression_sql;
 
@@ -23,7 +24,7 @@ impl Spec for FilterSpec {
         expression_sql(self)
     }
 
-    fn signature(&self, _inputs: &[SchemaRef]) -> Vec<String> {
-        vec!["filter".to_owned(), expression_sql(self)]
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
+        vec!["filter".to_owned(), canonical::expression(self, inputs)]
     }
 }

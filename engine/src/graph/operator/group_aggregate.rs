@@ -57,7 +57,7 @@ impl Spec for GroupAggregateSpec {
             "group-aggregate".to_owned(),
             self.emit.signature(self.input),
             terse(names(&self.keys, &inputs[0])),
-            calls_signature(&self.aggregates),
+            calls_signature(&self.aggregates, inputs),
         ]
     }
 }

@@ -5,6 +5,7 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::check::check_columns;
 use crate::graph::fields::fields;
 use crate::graph::join::Condition;
@@ -65,6 +66,13 @@ impl Spec for IntervalJoinSpec {
         let [keys, filter] = self.condition().signature(inputs);
         let times = self.times(inputs).join("-");
         let bounds = format!("{}..{}", self.lower_ms, self.upper_ms);
-        vec!["interval-join".to_owned(), self.join_type.to_string(), keys, times, bounds, filter]
+        vec![
+            "interval-join".to_owned(),
+            canonical::join_type(self.join_type),
+            keys,
+            times,
+            bounds,
+            filter,
+        ]
     }
 }

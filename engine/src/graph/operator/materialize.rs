@@ -4,6 +4,7 @@ use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::check::{check_appended, check_columns};
 use crate::graph::fields::fields;
 use crate::graph::words::{list, names, sql, terse};
@@ -40,6 +41,10 @@ impl Spec for MaterializeSpec {
 
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
         let keys = terse(names(&self.keys, &inputs[0]));
-        vec![format!("materialize {}", self.input.signature()), keys, terse(sql(&self.values))]
+        vec![
+            format!("materialize {}", self.input.signature()),
+            keys,
+            canonical::expressions(&self.values, inputs),
+        ]
     }
 }

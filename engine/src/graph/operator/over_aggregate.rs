@@ -5,6 +5,7 @@ use datafusion::logical_expr::{WindowFrame, WindowFunctionDefinition};
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::check::{check_appended, check_columns};
 use crate::graph::fields::fields;
 use crate::graph::order::{check_order, explain_order, order_signature};
@@ -52,7 +53,20 @@ pub struct OverCall {
 fields!(OverCall { function, args, filter, distinct, ignore_nulls, frame, output });
 
 impl OverCall {
-    fn explain(&self) -> String {
+    /// Returns the canonical form of what the call computes.
+    pub(in crate::graph) fn signature(&self, inputs: &[SchemaRef]) -> String {
+        format!(
+            "{}({}) distinct={} filter=[{}] nulls={} {}",
+            self.function.name(),
+            canonical::expressions(&self.args, inputs),
+            self.distinct,
+            canonical::optional(self.filter.as_ref(), inputs),
+            !self.ignore_nulls,
+            canonical::frame(&self.frame),
+        )
+    }
+
+    pub(in crate::graph) fn explain(&self) -> String {
         let distinct = if self.distinct { "DISTINCT " } else { "" };
         let filter =
             self.filter.as_ref().map(|it| format!(" FILTER (WHERE {})", expression_sql(it)));

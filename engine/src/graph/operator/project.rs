@@ -5,8 +5,9 @@ use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::Column;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::check::ensure;
-use crate::graph::words::{list, sql, terse};
+use crate::graph::words::{list, sql};
 use crate::graph::{Facts, OperatorNode, Origins, Spec};
 
 /// One expression for each output column.
@@ -29,7 +30,7 @@ impl Spec for ProjectSpec {
         list(sql(self))
     }
 
-    fn signature(&self, _inputs: &[SchemaRef]) -> Vec<String> {
-        vec!["project".to_owned(), terse(sql(self))]
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
+        vec!["project".to_owned(), canonical::expressions(self, inputs)]
     }
 }

@@ -139,7 +139,7 @@ impl Spec for RunningAggregateSpec {
         let calls = self.calls.iter().map(|call| {
             let RunningFrame { is_range, start, end } = call.frame;
             let start = start.map_or_else(|| "None".to_owned(), |start| format!("Some({start})"));
-            format!("{} {is_range} {start} {end}", call.aggregate.signature())
+            format!("{} {is_range} {start} {end}", call.aggregate.signature(inputs))
         });
         ["running".to_owned(), keys, order].into_iter().chain(calls).collect()
     }

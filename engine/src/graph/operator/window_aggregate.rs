@@ -51,7 +51,7 @@ impl Spec for WindowAggregateSpec {
             "window-aggregate".to_owned(),
             self.window.signature_over(&inputs[0]),
             terse(names(&self.keys, &inputs[0])),
-            calls_signature(&self.aggregates),
+            calls_signature(&self.aggregates, inputs),
         ]
     }
 }

@@ -5,6 +5,7 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::Result;
+use crate::graph::canonical;
 use crate::graph::check::check_columns;
 use crate::graph::fields::fields;
 use crate::graph::join::Condition;
@@ -56,6 +57,6 @@ impl Spec for WindowJoinSpec {
 
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
         let [keys, filter] = self.condition().signature(inputs);
-        vec!["window-join".to_owned(), self.join_type.to_string(), keys, filter]
+        vec!["window-join".to_owned(), canonical::join_type(self.join_type), keys, filter]
     }
 }

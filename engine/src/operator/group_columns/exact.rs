@@ -94,6 +94,13 @@ impl ExactSum {
     }
 }
 
+/// Returns the checkpointed form of the sum of one finite value.
+pub(crate) fn exact_sum_bytes(value: f64) -> Vec<u8> {
+    let mut sum = ExactSum::default();
+    sum.add(value, 1);
+    sum.to_bytes()
+}
+
 /// Returns the magnitude of a finite float as a whole number and the power of two that it counts.
 fn parts(value: f64) -> (u64, i32) {
     let bits = value.abs().to_bits();

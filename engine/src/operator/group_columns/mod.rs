@@ -43,6 +43,7 @@ use crate::function::aggregate_name;
 use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use crate::state::pages::Pages;
 use crate::{Error, Result};
+pub(crate) use exact::exact_sum_bytes;
 pub(super) use members::Members;
 pub(super) use window_distinct::WindowDistinct;
 

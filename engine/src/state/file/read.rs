@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::UInt16Type;
+use arrow::datatypes::{DataType, UInt16Type};
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -132,7 +132,9 @@ fn decode_table(
 
 /// Returns the key group of each row of a block: they are its last column, or else as the index counts them.
 fn take_key_groups(rows: &mut RecordBatch, counts: &[(u16, u32)]) -> Vec<u16> {
-    if rows.schema_ref().fields().last().is_some_and(|field| field.name() == KEY_GROUP) {
+    // A user's column may have the name, but no SQL type is a UInt16.
+    let last = rows.schema_ref().fields().last();
+    if last.is_some_and(|it| it.name() == KEY_GROUP && *it.data_type() == DataType::UInt16) {
         let groups = rows.remove_column(rows.num_columns() - 1);
         let groups = groups.as_primitive_opt::<UInt16Type>();
         return groups.map_or_else(Vec::new, |groups| groups.values().to_vec());

@@ -1,0 +1,92 @@
+//! A job graph as one DAG of sources, operators and sinks, the same at every parallelism.
+//!
+//! Stage boundaries are dropped, and the two halves of a split window aggregate are one operator again.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::{JobGraph, OperatorNode, OperatorSpec, SinkSpec, SourceSpec};
+use crate::OperatorId;
+
+/// A source, an operator or a sink, with its inputs.
+#[derive(Debug, Clone)]
+pub struct Node<'a> {
+    /// What the node does.
+    pub kind: NodeKind<'a>,
+    /// For each input port, the indices of the nodes that feed it. Several are a UNION ALL.
+    pub ports: Vec<Vec<usize>>,
+}
+
+/// What a [`Node`] does.
+#[derive(Debug, Clone)]
+pub enum NodeKind<'a> {
+    /// Reads a table.
+    Source(&'a SourceSpec),
+    /// Transforms rows.
+    Operator(Cow<'a, OperatorNode>),
+    /// Writes a table.
+    Sink(&'a SinkSpec),
+}
+
+impl Node<'_> {
+    /// Returns the id that the node has in its graph.
+    #[must_use]
+    pub fn id(&self) -> OperatorId {
+        match &self.kind {
+            NodeKind::Source(source) => source.id,
+            NodeKind::Operator(operator) => operator.id,
+            NodeKind::Sink(sink) => sink.id,
+        }
+    }
+
+    /// Tells whether checkpoints hold something under the node's id: state, splits or committables.
+    #[must_use]
+    pub fn is_checkpointed(&self) -> bool {
+        !matches!(&self.kind, NodeKind::Operator(it) if it.spec.facts().state.is_none())
+    }
+
+    /// Returns the indices of all nodes that feed it, port by port.
+    pub fn inputs(&self) -> impl Iterator<Item = usize> + '_ {
+        self.ports.iter().flatten().copied()
+    }
+}
+
+impl JobGraph {
+    /// Returns the graph's nodes, each after its inputs.
+    #[must_use]
+    pub fn dataflow(&self) -> Vec<Node<'_>> {
+        let mut nodes = Vec::new();
+        // For each stage, the nodes whose rows leave it.
+        let mut outputs: Vec<Vec<usize>> = Vec::with_capacity(self.stages.len());
+        for stage in &self.stages {
+            let mut ports: Vec<Vec<usize>> = Vec::new();
+            for edge in self.inputs(stage.id) {
+                ports.resize(ports.len().max(edge.port + 1), Vec::new());
+                ports[edge.port].extend(outputs.get(edge.from.index()).into_iter().flatten());
+            }
+            let kinds = (stage.source.iter().map(NodeKind::Source))
+                .chain(stage.chain.iter().filter_map(unsplit).map(NodeKind::Operator))
+                .chain(stage.sink.iter().map(NodeKind::Sink));
+            for kind in kinds {
+                let ports = std::mem::replace(&mut ports, vec![vec![nodes.len()]]);
+                nodes.push(Node { kind, ports });
+            }
+            outputs.push(ports.concat());
+        }
+        nodes
+    }
+}
+
+/// Undoes [`split_window_aggregates`](crate::operator::split_window_aggregates) for one operator.
+fn unsplit(node: &OperatorNode) -> Option<Cow<'_, OperatorNode>> {
+    match &node.spec {
+        OperatorSpec::LocalWindowAggregate(_) => None,
+        OperatorSpec::FinalWindowAggregate(last) => Some(Cow::Owned(OperatorNode {
+            id: node.id,
+            spec: OperatorSpec::WindowAggregate(last.whole.clone()),
+            inputs: vec![Arc::clone(&last.rows)],
+            output: Arc::clone(&node.output),
+        })),
+        _ => Some(Cow::Borrowed(node)),
+    }
+}
