@@ -292,6 +292,9 @@ pub(crate) struct Jobs {
     /// Show the job's history: starts, checkpoints, failures and restarts
     #[arg(long, requires = "job")]
     pub(crate) events: bool,
+    /// Print the SQL that was submitted, even if the job has ended or is suspended
+    #[arg(long, requires = "job", conflicts_with_all = ["events", "format", "watch"])]
+    pub(crate) sql: bool,
     /// How the list is shown
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,

@@ -10,6 +10,7 @@ use rainstorm_engine::{Attempt, Epoch, Generation};
 
 use super::manifest::{Ancestor, CheckpointRef, FORMAT, Manifest, OperatorKey, SourceState};
 use super::message::{Kept, WorkerId, WorkerSnapshot};
+use super::outline::Outline;
 use super::restore;
 
 /// A checkpoint from its barriers to the commit of its sinks.
@@ -65,6 +66,7 @@ impl Pending {
         &mut self,
         committed: Epoch,
         graph: &JobGraph,
+        query: &Arc<Outline>,
         generation: Generation,
         attempt: Attempt,
         ancestors: &[Ancestor],
@@ -114,6 +116,7 @@ impl Pending {
             tables: restore::tables(graph)
                 .map(|sink| (OperatorKey(sink.id), sink.table.clone()))
                 .collect(),
+            query: Some(Arc::clone(query)),
         });
         self.manifest = Some(Arc::clone(&manifest));
         manifest

@@ -3,17 +3,25 @@
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload, UpdateVersion};
 use rainstorm_engine::{Error, Result};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-/// Reads an object, `None` where there is none, and says which version of it that is.
+/// Reads an object, `None` if there is none, and returns its version in the store too.
+///
+/// The object's `format` is checked first. A missing one means 1, and `newest` is the latest that this build reads.
 ///
 /// # Errors
-/// `Storage`, or `Restore` where it is something else.
+/// `Storage`, or `Restore` if the object is malformed or of a newer format.
 pub(crate) async fn read<T: DeserializeOwned>(
     store: &dyn ObjectStore,
     path: &Path,
+    newest: u16,
 ) -> Result<Option<(T, UpdateVersion)>> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        #[serde(default = "first_format")]
+        format: u16,
+    }
     let failed = |error| Error::storage(format!("read {path}"), error);
     let result = match store.get(path).await {
         Ok(result) => result,
@@ -23,11 +31,18 @@ pub(crate) async fn read<T: DeserializeOwned>(
     let version =
         UpdateVersion { e_tag: result.meta.e_tag.clone(), version: result.meta.version.clone() };
     let bytes = result.bytes().await.map_err(failed)?;
-    let value = serde_json::from_slice(&bytes).map_err(|error| Error::Restore {
+    let malformed = |error| Error::Restore {
         what: path.to_string(),
         reason: format!("it is not what was written there: {error}"),
-    })?;
-    Ok(Some((value, version)))
+    };
+    let Versioned { format } = serde_json::from_slice(&bytes).map_err(malformed)?;
+    check_format(path, format, newest)?;
+    Ok(Some((serde_json::from_slice(&bytes).map_err(malformed)?, version)))
+}
+
+/// Returns the format of an object that names none.
+pub(crate) fn first_format() -> u16 {
+    1
 }
 
 /// Writes an object in place of what there is.
@@ -50,17 +65,17 @@ pub(crate) fn encode(value: &impl Serialize) -> Result<PutPayload> {
         .map_err(|error| Error::Internal(format!("encode an object of a job: {error}")))
 }
 
-/// Refuses an object whose layout is not the known one.
+/// Refuses an object that a later release has written.
 ///
 /// # Errors
 /// `Restore`.
-pub(crate) fn check_format(path: &Path, format: u16, known: u16) -> Result<()> {
-    if format == known {
+pub(crate) fn check_format(path: &Path, format: u16, newest: u16) -> Result<()> {
+    if format <= newest {
         return Ok(());
     }
     Err(Error::Restore {
         what: path.to_string(),
-        reason: format!("it has format {format}, this build reads {known}"),
+        reason: format!("it has format {format}, this build reads {newest}: use a newer release"),
     })
 }
 

@@ -19,6 +19,7 @@ use super::message::{
     Adopted, Deployment, Effect, Failure, JobConfig, JobState, Kept, Message, PlannedGraph,
     Prepared, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
+use super::outline::Outline;
 use super::restart::Restarts;
 use super::{placement, restore};
 
@@ -41,6 +42,8 @@ use super::{placement, restore};
 pub struct JobManager {
     config: JobConfig,
     graph: Arc<JobGraph>,
+    /// What checkpoints record of the graph. It is the same at every parallelism.
+    outline: Arc<Outline>,
     state: JobState,
     generation: Generation,
     attempt: Attempt,
@@ -161,6 +164,7 @@ impl JobManager {
             moves: false,
             next_graph: None,
             failure: None,
+            outline: Arc::new(Outline::of(&graph)),
             graph,
         };
         let restores = job.config.restore.is_some();

@@ -1,6 +1,7 @@
 //! What a checkpoint consists of, and which checkpoints a job has: two JSON objects.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use rainstorm_engine::connector::{CommitId, Committable, Split, SplitState};
@@ -8,10 +9,14 @@ use rainstorm_engine::time::TimestampMs;
 use rainstorm_engine::{Epoch, Generation, JobId, OperatorId};
 use serde::{Deserialize, Serialize};
 
+use super::outline::Outline;
+
 /// The version of the layout of [`Head`].
 pub(crate) const HEAD_FORMAT: u16 = 1;
-/// The version of the layout of [`Manifest`]. Since 2 it has its ancestors.
-pub(crate) const FORMAT: u16 = 2;
+/// The version of the layout of the attempt that [`Head::attempt`] names.
+pub(crate) const ATTEMPT_FORMAT: u16 = 1;
+/// The version of the layout of [`Manifest`]. Earlier ones are described in [`super::migration`].
+pub(crate) const FORMAT: u16 = 3;
 
 /// The one mutable object of a job: who may write, and which checkpoints there are. Whatever it
 /// does not reach is garbage.
@@ -94,6 +99,7 @@ pub struct Manifest {
     pub checkpoint: CheckpointRef,
     /// The checkpoints at which the job went on from one generation to the next, oldest first;
     /// the generations between them, and those before one that started anew, were given up.
+    #[serde(default)]
     pub ancestors: Vec<Ancestor>,
     /// The number of key groups that its state is divided into.
     pub key_groups: u16,
@@ -112,6 +118,9 @@ pub struct Manifest {
     /// The tables that all sinks write into; none in manifests of versions before.
     #[serde(default)]
     pub tables: BTreeMap<OperatorKey, String>,
+    /// The query that wrote it; `None` before format 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub query: Option<Arc<Outline>>,
 }
 
 impl Manifest {
@@ -284,6 +293,7 @@ mod tests {
             sources: [(key(7), SourceState { table: "t".into(), splits: vec![split] })].into(),
             sinks: [(key(9), vec!["{}".to_owned()])].into(),
             tables: [(key(9), "out".to_owned())].into(),
+            query: Some(Arc::default()),
         };
         let text = serde_json::to_string(&manifest).expect("encode");
         assert_eq!(serde_json::from_str::<Manifest>(&text).expect("decode"), manifest);

@@ -106,13 +106,16 @@ pub enum JobState {
     Finished,
     /// It failed. The end.
     Failed,
+    /// It was submitted to an earlier leader and cannot be resumed. Its SQL and checkpoints are kept, and the next leader
+    /// tries again.
+    Suspended,
 }
 
 impl JobState {
     /// Tells whether nothing follows.
     #[must_use]
     pub fn is_end(self) -> bool {
-        matches!(self, Self::Cancelled | Self::Finished | Self::Failed)
+        matches!(self, Self::Cancelled | Self::Finished | Self::Failed | Self::Suspended)
     }
 
     /// Returns the name that people see.
@@ -128,6 +131,7 @@ impl JobState {
             Self::Cancelled => "cancelled",
             Self::Finished => "finished",
             Self::Failed => "failed",
+            Self::Suspended => "suspended",
         }
     }
 }

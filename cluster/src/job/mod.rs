@@ -5,6 +5,8 @@
 //! what came of them. In the order in which a job meets them:
 //!
 //! - `store`: `head` and manifests as objects, written conditionally
+//! - `migration`: manifests of earlier releases
+//! - `outline`: whether a changed query may use a checkpoint
 //! - `restore`: which state and which splits each subtask begins with
 //! - `placement`: which worker runs which subtask
 //! - `manager`: the machine
@@ -18,6 +20,8 @@ pub(crate) mod lossy_store;
 mod manager;
 mod manifest;
 mod message;
+mod migration;
+mod outline;
 mod placement;
 mod restart;
 pub(crate) mod restore;
@@ -32,9 +36,11 @@ mod simulation;
 mod store;
 
 pub use manager::JobManager;
+pub(crate) use manifest::ATTEMPT_FORMAT;
 pub use manifest::{Ancestor, CheckpointRef, Head, Manifest, OperatorKey, SourceState, StatePlace};
 pub use message::{
     Adopted, Deployment, Effect, Failure, Homes, JobConfig, JobState, Kept, Message, PlannedGraph,
     Prepared, RestorePoint, Trigger, WorkerId, WorkerMessage, WorkerSlots, WorkerSnapshot,
 };
+pub use outline::Outline;
 pub use store::{CheckpointStore, HeldHead};

@@ -9,9 +9,10 @@ use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Error, OperatorId, Result, StageId};
 
-use super::json;
-use super::manifest::{FORMAT, Head, Manifest, OperatorKey};
+use super::manifest::{Head, Manifest, OperatorKey};
 use super::message::{Homes, WorkerId};
+use super::outline::{self, Outline, Start};
+use super::store::read_manifest;
 
 /// Deals the splits of each source out over its subtasks, whatever their number was when a
 /// checkpoint was taken. Open and finished splits are dealt apart, so that no subtask gets only
@@ -63,9 +64,14 @@ pub(crate) fn restored_splits(
     by_stage
 }
 
-/// Checks that a graph can start from a checkpoint of `head`: what kept state then exists now,
-/// what keeps state now existed then, rows go into the same tables, the key groups are the same, and what
-/// was published since can be taken back. The layout of each operator's tables is checked where they are read.
+/// Gives the parts of a graph the ids under which a checkpoint holds their state. The job keeps these ids from then on,
+/// since state files and commit logs name them.
+pub(crate) fn with_stored_ids(graph: &JobGraph, manifest: &Manifest) -> JobGraph {
+    graph.clone().with_ids(&outline::stored_ids(graph, manifest))
+}
+
+/// Checks that a graph [with stored ids](with_stored_ids) can start from a checkpoint of `head`: the query has no
+/// incompatible change, the key groups are the same, and what was published since can be rolled back.
 ///
 /// # Errors
 /// `Restore`, naming everything that does not match.
@@ -81,12 +87,7 @@ pub(crate) fn check(graph: &JobGraph, head: &Head, manifest: &Manifest) -> Resul
     {
         return failed(format!("the job has ended and replaced table '{table}' since"));
     }
-    let mut wrong = misfits(graph, manifest);
-    wrong.extend(other_tables(graph, manifest));
-    if wrong.is_empty() {
-        return Ok(());
-    }
-    failed(format!("it does not fit the query: {}", wrong.join("; ")))
+    check_query(graph, manifest, Start::OwnCheckpoint).or_else(failed)
 }
 
 /// Checks that the tables of a job still have what it had written at a savepoint of its own.
@@ -105,30 +106,30 @@ pub(crate) fn check_not_taken_back(graph: &JobGraph, head: &Head, epoch: u64) ->
     Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
 }
 
-/// Reads a savepoint, of whichever job, from which a graph is to start. What its sinks made ready is
-/// published.
+/// Reads a savepoint of any job.
 ///
 /// # Errors
-/// `Restore` where there is none or it does not fit, `Storage`.
-pub(crate) async fn savepoint(
-    store: &dyn ObjectStore,
-    path: &str,
-    graph: &JobGraph,
-) -> Result<Manifest> {
+/// `Restore` if there is none, `Storage`.
+pub(crate) async fn read_savepoint(store: &dyn ObjectStore, path: &str) -> Result<Manifest> {
+    read_manifest(store, &Path::from(path)).await?.ok_or_else(|| Error::Restore {
+        what: format!("savepoint {path}"),
+        reason: "there is none".to_owned(),
+    })
+}
+
+/// Checks that a graph [with stored ids](with_stored_ids) can start from the savepoint at `path`, and returns what it starts
+/// with. The savepoint's own job publishes what its sinks had staged.
+///
+/// # Errors
+/// `Restore`.
+pub(crate) fn savepoint(graph: &JobGraph, path: &str, manifest: Manifest) -> Result<Manifest> {
     let failed = |reason| Error::Restore { what: format!("savepoint {path}"), reason };
     if let Some(table) = overwritten(graph).next() {
         return Err(failed(format!(
             "INSERT OVERWRITE of '{table}' goes on only under its name, by --restore with the savepoint's number"
         )));
     }
-    let at = Path::from(path);
-    let found = json::read::<Manifest>(store, &at).await?;
-    let (manifest, _) = found.ok_or_else(|| failed("there is none".to_owned()))?;
-    json::check_format(&at, manifest.format, FORMAT)?;
-    let wrong = misfits(graph, &manifest);
-    if !wrong.is_empty() {
-        return Err(failed(format!("it does not fit the query: {}", wrong.join("; "))));
-    }
+    check_query(graph, &manifest, Start::Savepoint).map_err(failed)?;
     Ok(Manifest { sinks: BTreeMap::new(), ancestors: Vec::new(), ..manifest })
 }
 
@@ -139,55 +140,22 @@ fn overwritten(graph: &JobGraph) -> impl Iterator<Item = &str> {
     tables(graph).filter(move |sink| overwrites(sink)).map(|sink| sink.table.as_str())
 }
 
-/// Names everything in which a graph differs from the one that a checkpoint was taken of.
-fn misfits(graph: &JobGraph, manifest: &Manifest) -> Vec<String> {
-    let mut wrong = Vec::new();
+/// Names every incompatible change of the query, and the remedies.
+fn check_query(graph: &JobGraph, manifest: &Manifest, start: Start) -> Result<(), String> {
+    let mut changes = outline::incompatible_changes(&Outline::of(graph), manifest, start);
     if graph.settings.key_groups != manifest.key_groups {
-        wrong.push(format!(
+        changes.push(format!(
             "pipeline.max-parallelism is {}, the checkpoint's state is divided by {}",
             graph.settings.key_groups, manifest.key_groups
         ));
     }
-    let operators: BTreeMap<_, _> = stateful(graph).collect();
-    for (id, name) in &manifest.operators {
-        if !operators.contains_key(&id.0) {
-            wrong.push(format!("the query has no operator for the state of {name} {}", id.0));
-        }
+    if changes.is_empty() {
+        return Ok(());
     }
-    for (id, name) in &operators {
-        if !manifest.operators.contains_key(&OperatorKey(*id)) {
-            wrong.push(format!("the checkpoint has no state for {name} {id}"));
-        }
-    }
-    let sources: BTreeMap<_, _> = sources(graph).map(|source| (source.id, source)).collect();
-    for (id, state) in &manifest.sources {
-        if !sources.contains_key(&id.0) {
-            wrong.push(format!(
-                "the query has no source for the splits of {} {}",
-                state.table, id.0
-            ));
-        }
-    }
-    for (id, source) in &sources {
-        if !manifest.sources.contains_key(&OperatorKey(*id)) {
-            wrong.push(format!("the checkpoint has no splits for {} {id}", source.table));
-        }
-    }
-    wrong
-}
-
-/// Names the tables that a job writes into and did not when the checkpoint was taken, whose first rows would be
-/// missing, and those of which it is the other way round: what is ready for them would never be published.
-fn other_tables(graph: &JobGraph, manifest: &Manifest) -> Vec<String> {
-    if manifest.tables.is_empty() {
-        return Vec::new();
-    }
-    let now: BTreeMap<_, _> = tables(graph).map(|it| (OperatorKey(it.id), &it.table)).collect();
-    let gone = manifest.tables.iter().filter(|(id, _)| !now.contains_key(id));
-    let gone = gone.map(|(id, table)| format!("its rows went into {table} {} as well", id.0));
-    let new = now.iter().filter(|(id, _)| !manifest.tables.contains_key(id));
-    gone.chain(new.map(|(id, table)| format!("its rows did not go into {table} {}", id.0)))
-        .collect()
+    Err(format!(
+        "it does not fit the query: {}. Undo the change, or start from the beginning with --fresh",
+        changes.join("; ")
+    ))
 }
 
 /// Returns the sinks.
@@ -239,6 +207,7 @@ mod tests {
             sources: sources.iter().map(source).collect(),
             sinks: BTreeMap::new(),
             tables: BTreeMap::new(),
+            query: None,
         }
     }
 
@@ -267,9 +236,9 @@ mod tests {
         assert_eq!(
             error.expect_err("does not fit"),
             "restore checkpoint 4: it does not fit the query: \
-             the query has no operator for the state of WindowJoin 0000000000000009; \
-             the query has no source for the splits of old 0000000000000002; \
-             the checkpoint has no splits for numbers 0000000000000001"
+             the name, the WHERE condition or the input of table 'numbers' changed; \
+             a WindowJoin was removed, and its state would be lost. \
+             Undo the change, or start from the beginning with --fresh"
         );
     }
 
@@ -286,8 +255,8 @@ mod tests {
         assert_eq!(
             error,
             "restore checkpoint 4: it does not fit the query: \
-             its rows went into other 0000000000000007 as well; \
-             its rows did not go into out 0000000000000002"
+             the INSERT into table 'other' was removed; the INSERT into table 'out' is new. \
+             Undo the change, or start from the beginning with --fresh"
         );
     }
 

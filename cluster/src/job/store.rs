@@ -19,9 +19,9 @@ use rainstorm_engine::{Attempt, Epoch, Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::json;
-use super::manifest::{CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
+use super::manifest::{ATTEMPT_FORMAT, CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
 use super::message::{Kept, RestorePoint};
+use super::{json, migration};
 use crate::fs::timeline_start;
 use crate::identity::unique_id;
 
@@ -78,10 +78,9 @@ impl CheckpointStore {
     /// `Storage`, or `Restore` where it is not one.
     pub async fn head(&self) -> Result<Option<HeldHead>> {
         let path = self.head_path();
-        let Some((head, version)) = json::read::<Head>(&*self.store, &path).await? else {
+        let Some((head, version)) = json::read(&*self.store, &path, HEAD_FORMAT).await? else {
             return Ok(None);
         };
-        json::check_format(&path, head.format, HEAD_FORMAT)?;
         Ok(Some(HeldHead { head, version, anew: false }))
     }
 
@@ -217,7 +216,7 @@ impl CheckpointStore {
     /// `Storage`, or `Restore` where it is something else.
     pub async fn attempt<T: DeserializeOwned>(&self, head: &Head) -> Result<Option<T>> {
         let Some(name) = &head.attempt else { return Ok(None) };
-        let found = json::read(&*self.store, &self.attempt_path(name)).await?;
+        let found = json::read(&*self.store, &self.attempt_path(name), ATTEMPT_FORMAT).await?;
         Ok(found.map(|(description, _)| description))
     }
 
@@ -303,13 +302,10 @@ impl CheckpointStore {
     /// `Restore` where it is missing or not one; `Storage`.
     pub async fn manifest(&self, checkpoint: &CheckpointRef) -> Result<Manifest> {
         let path = self.manifest_path(checkpoint);
-        let (manifest, _) =
-            json::read::<Manifest>(&*self.store, &path).await?.ok_or_else(|| Error::Restore {
-                what: format!("checkpoint {}", checkpoint.epoch),
-                reason: format!("{path} is missing"),
-            })?;
-        json::check_format(&path, manifest.format, FORMAT)?;
-        Ok(manifest)
+        read_manifest(&*self.store, &path).await?.ok_or_else(|| Error::Restore {
+            what: format!("checkpoint {}", checkpoint.epoch),
+            reason: format!("{path} is missing"),
+        })
     }
 
     /// Returns where the manifest of a checkpoint is: a savepoint is known by it.
@@ -399,6 +395,15 @@ impl CheckpointStore {
     fn manifest_path(&self, checkpoint: &CheckpointRef) -> Path {
         self.directory.clone().join("manifests").join(checkpoint.file_name())
     }
+}
+
+/// Reads a manifest of any format up to the current one.
+pub(super) async fn read_manifest(
+    store: &dyn ObjectStore,
+    path: &Path,
+) -> Result<Option<Manifest>> {
+    let found = json::read(store, path, FORMAT).await?;
+    Ok(found.map(|(manifest, _)| migration::upgrade(manifest)))
 }
 
 /// Returns a head that names one more checkpoint, without the oldest over the number kept.

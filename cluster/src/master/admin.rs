@@ -53,7 +53,7 @@ impl AdminStates {
     /// # Errors
     /// `Storage`.
     async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
-        match json::read::<Self>(&**store, &path()).await {
+        match json::read::<Self>(&**store, &path(), 1).await {
             Ok(states) => Ok(states.map(|(states, _)| states).filter(|it| it.format == FORMAT)),
             Err(error @ Error::Restore { .. }) => {
                 tracing::error!(%error, "nodes that were drained get tasks again");

@@ -14,6 +14,7 @@ use super::job_names;
 use super::plan_script::is_durable;
 use super::run_record::RunRecord;
 use super::script::ScriptRun;
+use super::submitted;
 use crate::job::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 
 /// How long the last run of a name may take to tidy up after its jobs.
@@ -47,7 +48,12 @@ impl ScriptRun {
             let patience = self.scripts.node.clock.sleep(CLAIM_PATIENCE);
             self.claim = Some(self.scripts.jobs.claim(&self.name, &self.job_ids, patience).await?);
         }
-        self.find_restore_points(&plans).await
+        self.find_restore_points(&plans).await?;
+        if self.claim.is_some() && self.named && !self.detached {
+            // It replaces a suspended script of its name, which the next leader must not resume.
+            submitted::retire(&self.scripts.node.files, &self.name).await?;
+        }
+        Ok(())
     }
 
     /// Decides where each step's job starts from. A step that had finished only repeats its last
@@ -86,8 +92,8 @@ impl ScriptRun {
         }
         for (number, point) in self.restore_points.clone() {
             if let Some(checkpoint) = self.checkpoint_at(number, point).await? {
-                // Others hear from the job itself.
-                if self.detached && !self.is_taken_up {
+                // A resumed job may run with its stored graph, so it is checked when it starts.
+                if !self.is_taken_up {
                     self.check_fit(number, plans[number - 1], &checkpoint).await?;
                 }
                 self.restored.insert(number, checkpoint);
@@ -137,7 +143,8 @@ impl ScriptRun {
     ) -> Result<(), Error> {
         let store = self.checkpoints(number);
         let Some(held) = store.head().await? else { return Ok(()) };
-        restore::check(&plan.graph, &held.head, &store.manifest(checkpoint).await?)
+        let manifest = store.manifest(checkpoint).await?;
+        restore::check(&restore::with_stored_ids(&plan.graph, &manifest), &held.head, &manifest)
     }
 
     /// Refuses a savepoint that does not fit. Returns its epoch where the job is restored to it as to any
@@ -148,13 +155,14 @@ impl ScriptRun {
         number: usize,
         plan: &JobPlan,
     ) -> Result<Option<Epoch>, Error> {
-        let saved =
-            restore::savepoint(&*self.scripts.node.files, path, &plan.graph).await?.checkpoint;
+        let manifest = restore::read_savepoint(&*self.scripts.node.files, path).await?;
+        let graph = restore::with_stored_ids(&plan.graph, &manifest);
+        let saved = restore::savepoint(&graph, path, manifest.clone())?.checkpoint;
         let store = self.checkpoints(number);
         let is_own = store.path_of(&saved) == Path::from(path);
         let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
-        restore::check_not_taken_back(&plan.graph, &held.head, saved.epoch)?;
-        let fits = restore::check(&plan.graph, &held.head, &store.manifest(&saved).await?).is_ok();
+        restore::check_not_taken_back(&graph, &held.head, saved.epoch)?;
+        let fits = restore::check(&graph, &held.head, &manifest).is_ok();
         Ok(fits.then_some(Epoch(saved.epoch)))
     }
 

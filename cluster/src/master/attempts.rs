@@ -18,6 +18,8 @@ use crate::node::Context;
 /// An attempt, as it is in the store before any of its tasks is deployed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct AttemptRecord {
+    #[serde(default = "json::first_format")]
+    pub(super) format: u16,
     /// The submission that it is of: others under the same name may have other texts.
     pub(super) submission: String,
     pub(super) run: u64,

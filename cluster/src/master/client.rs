@@ -97,6 +97,10 @@ impl ClientService for ClientFacing {
         request: Request<CancelJobRequest>,
     ) -> Result<Response<CancelJobReply>, Status> {
         let CancelJobRequest { job_id } = request.into_inner();
+        let cancelled = leading(&self.0)?.scripts.cancel_suspended(&job_id).await;
+        if cancelled.map_err(|error| Status::unavailable(error.to_string()))? {
+            return Ok(Response::new(CancelJobReply {}));
+        }
         let job = leading(&self.0)?.jobs.find_by_name(&job_id);
         let job = job.ok_or_else(|| no_job(&job_id))?;
         if job.state().is_end() {

@@ -57,6 +57,8 @@ pub(super) struct JobRun {
     pub(super) is_named: bool,
     /// The submission that it is of, if it outlives its master.
     pub(super) submission: Option<String>,
+    /// Whether it was submitted to an earlier leader.
+    pub(super) resumes: bool,
     /// What an earlier master deployed of it.
     pub(super) last_attempt: Option<LastAttempt>,
 }
@@ -78,6 +80,8 @@ struct Driver {
     lane_tasks: JoinSet<Result<(), Failure>>,
     /// The operation on the store that is under way. It does not outlive the driver.
     storing: JoinSet<Stored>,
+    /// Whether this driver has committed a checkpoint.
+    has_checkpointed: bool,
     end: Option<(JobState, Option<Failure>)>,
 }
 
@@ -147,6 +151,7 @@ async fn drive_to_end(
         addresses: BTreeMap::new(),
         lane_tasks: JoinSet::new(),
         storing: JoinSet::new(),
+        has_checkpointed: false,
         end: None,
     };
     tracing::info!(target: EVENTS, job_id = %driver.job.id, script = driver.job.script, "job created");
@@ -254,7 +259,10 @@ impl Driver {
                 Effect::Stop(worker, ..) => self.command(&worker, Command::Stop),
                 Effect::Release(worker, ..) => self.command(&worker, Command::Release),
                 Effect::WriteManifest(manifest) => self.write_manifest(manifest),
-                Effect::SwingHead(checkpoint, kept) => self.swing_head(checkpoint, kept),
+                Effect::SwingHead(checkpoint, kept) => {
+                    self.has_checkpointed = true;
+                    self.swing_head(checkpoint, kept);
+                }
                 Effect::CommitSinks(id, committables) => self.commit_sinks(id, committables),
                 Effect::CollectGarbage => self.collect_garbage(),
                 Effect::ReportCheckpoint(epoch, failure) => {
@@ -379,6 +387,8 @@ impl Driver {
             (Some(end), _) => end,
             (None, lost) => (JobState::Failed, lost),
         };
+        let cannot_resume = state == JobState::Failed && self.cannot_resume(failure.as_ref());
+        let state = if cannot_resume { JobState::Suspended } else { state };
         let failure = failure.map(|failure| self.job.explain(failure, &self.addresses));
         log_state(&self.job, state, failure.as_ref());
         let now = self.runner.node.clock.now_ms();
@@ -392,6 +402,14 @@ impl Driver {
             }
         }
         self.job.enter(state, failure, now);
+    }
+
+    /// Tells whether a failure means that an inherited job cannot resume: it comes before the first new checkpoint, and
+    /// neither from the rows nor from a lost worker.
+    fn cannot_resume(&self, failure: Option<&Failure>) -> bool {
+        self.run.resumes
+            && !self.has_checkpointed
+            && failure.is_some_and(|it| matches!(it.kind, ErrorKind::Invalid | ErrorKind::Bug))
     }
 
     /// Keeps what is told of the job for the next master, and tells whether it could.
@@ -425,7 +443,7 @@ async fn keep_later(runner: JobRunner, job: Arc<Job>) {
 fn log_state(job: &Job, state: JobState, failure: Option<&Failure>) {
     let (job_id, error) = (&job.id, failure.cloned().map(Failure::text));
     match (state, state.name(), error) {
-        (JobState::Failed, state, error) => {
+        (JobState::Failed | JobState::Suspended, state, error) => {
             let error = error.unwrap_or_default();
             tracing::error!(target: EVENTS, %job_id, state, error, "job ended");
         }

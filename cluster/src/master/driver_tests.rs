@@ -76,6 +76,7 @@ impl Test {
         let id = JobId::new("copy");
         let (job, messages) = master.jobs.add(id.clone(), "copy", true, 0).unwrap();
         let run = JobRun {
+            resumes: false,
             graph: graph(connector),
             config: JobConfig { restore, ..JobConfig::new(id) },
             store: store.clone(),

@@ -78,6 +78,47 @@ impl Jobs {
         }
     }
 
+    /// Marks the inherited jobs of a script as suspended. A script that never came to a job is listed by its name.
+    pub(super) fn suspend(&self, script: &str, error: &str) {
+        let (state, error) = (JobState::Suspended.name().to_owned(), error.to_owned());
+        let is_listed_here = self.lock().iter().any(|job| job.script == script);
+        let mut past = self.past();
+        let waits = |job: &client::Job| is_inherited(job) || job.state == state;
+        if !is_listed_here && !past.iter().any(|job| job.name == script && waits(job)) {
+            past.retain(|job| job.id != script);
+            let (id, name) = (script.to_owned(), script.to_owned());
+            past.push(client::Job { id, name, state: state.clone(), ..client::Job::default() });
+        }
+        for job in past.iter_mut().filter(|job| job.name == script && waits(job)) {
+            (job.state, job.error) = (state.clone(), error.clone());
+        }
+    }
+
+    /// Lists the suspended jobs with this id or of the script of this name, unless it has been started again since.
+    pub(super) fn suspended_of(&self, name: &str) -> Vec<client::Job> {
+        if !self.running_inserts(name).is_empty() {
+            return Vec::new();
+        }
+        let (mut jobs, mut seen) = (self.list(), BTreeSet::new());
+        jobs.retain(|job| (job.id == name || job.name == name) && seen.insert(job.id.clone()));
+        jobs.retain(|job| job.state == JobState::Suspended.name());
+        jobs
+    }
+
+    /// Lists a suspended job as `cancelled` describes it.
+    pub(super) fn cancel_suspended(&self, cancelled: client::Job) {
+        if let Some(job) = self.find(&cancelled.id) {
+            job.enter(JobState::Cancelled, None, cancelled.ended_ms);
+        } else if let Some(job) = self.past().iter_mut().find(|job| job.id == cancelled.id) {
+            *job = cancelled;
+        }
+    }
+
+    /// Tells whether a job of a script has failed under this leader.
+    pub(super) fn has_failed(&self, script: &str) -> bool {
+        self.lock().iter().any(|job| job.script == script && job.state() == JobState::Failed)
+    }
+
     /// Tells whether tasks of a job that this master has not deployed may still be adopted, here or elsewhere.
     pub(super) fn may_be_adopted(&self, id: &str) -> bool {
         let here = self.find(id).map(|job| job.is_unplaced());

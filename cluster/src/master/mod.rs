@@ -3,7 +3,7 @@
 //! Each part is given what it works with, and knows none that stands above it here:
 //!
 //! - `client`, `service`: what clients ask, and what workers tell
-//! - `take_up`: goes on with the scripts of the last master
+//! - `take_up`, `suspended`: resume the scripts of earlier leaders, or suspend them
 //! - `script`: runs the steps of a script, unless `admission` refuses it
 //! - `batch`, `show_jobs`, `analyze`: steps that are answered without a job
 //! - `rescale`: gives running jobs another number of tasks
@@ -41,6 +41,7 @@ mod service;
 mod sessions;
 mod show_jobs;
 mod submitted;
+mod suspended;
 mod take_up;
 #[cfg(test)]
 mod testbed;
@@ -66,6 +67,7 @@ use self::planning::Planning;
 use self::rescale::Rescaler;
 use self::script::Scripts;
 use self::service::WorkerFacing;
+pub(crate) use self::submitted::request as submitted_request;
 use self::workers::Workers;
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::node::Context;

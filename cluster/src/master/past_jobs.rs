@@ -1,7 +1,7 @@
 //! The jobs of INSERTs that there have been, as the next master lists them.
 //!
 //! ```text
-//! jobs/<name>/known/<job>   what was told of it last, as its message
+//! jobs/<name>/known/<job>   its last description: the message Job, followed by the message Format
 //! ```
 
 use std::sync::Arc;
@@ -14,7 +14,17 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_proto::client::Job;
 
 use super::submitted;
-use crate::job::JobState;
+use crate::job::{JobState, json};
+
+/// The version of the layout.
+const FORMAT: u16 = 1;
+
+/// The layout's version, in a field that a `Job` does not use. Absent means 1.
+#[derive(prost::Message)]
+struct Format {
+    #[prost(uint32, tag = "1000")]
+    format: u32,
+}
 
 fn directory(name: &str) -> Path {
     Path::from("jobs").join(name)
@@ -27,7 +37,8 @@ fn directory(name: &str) -> Path {
 pub(super) async fn keep(store: &dyn ObjectStore, job: &Job) -> Result<()> {
     let path = directory(&job.name).join("known").join(job.id.as_str());
     let failed = |error| Error::storage(format!("write {path}"), error);
-    store.put(&path, job.encode_to_vec().into()).await.map_err(failed)?;
+    let record = [job.encode_to_vec(), Format { format: FORMAT.into() }.encode_to_vec()].concat();
+    store.put(&path, record.into()).await.map_err(failed)?;
     Ok(())
 }
 
@@ -47,14 +58,22 @@ pub(super) async fn list(store: &Arc<dyn ObjectStore>) -> Result<Vec<Job>> {
         if parts.len() != 4 || parts[2].as_ref() != "known" {
             continue;
         }
-        let bytes = store.get(&path).await.map_err(failed)?.bytes().await.map_err(failed)?;
-        match Job::decode(bytes) {
+        match read(&**store, &path).await {
             Ok(job) => jobs.push(past(job, &go_on)),
             Err(error) => tracing::error!(%path, %error, "a job is not listed"),
         }
     }
     jobs.sort_by_key(|job| job.started_ms);
     Ok(jobs)
+}
+
+async fn read(store: &dyn ObjectStore, path: &Path) -> Result<Job> {
+    let failed = |error| Error::storage(format!("read {path}"), error);
+    let bytes = store.get(path).await.map_err(failed)?.bytes().await.map_err(failed)?;
+    let malformed = |error| Error::Invalid(format!("{path} is malformed: {error}"));
+    let Format { format } = Format::decode(bytes.clone()).map_err(malformed)?;
+    json::check_format(path, u16::try_from(format).unwrap_or(u16::MAX), FORMAT)?;
+    Job::decode(bytes).map_err(malformed)
 }
 
 /// Returns what became of a job: where that was not written any more, its master has died, and this one

@@ -84,8 +84,8 @@ impl Rescaler {
     ) -> Result<usize, Stop> {
         let unplanned = || Failure::new(ErrorKind::Bug, "a job that was not planned by a script");
         let scalable = job.scales().ok_or_else(unplanned)?;
-        let graph =
-            Arc::new(scalable.again.plan(&self.planner, scalable.number, parallelism).await?);
+        let graph = scalable.again.plan(&self.planner, scalable.number, parallelism).await?;
+        let graph = Arc::new(graph.with_ids_of(&scalable.graph));
         let differs = widths(&graph).ne(widths(&scalable.graph));
         job.scales_by(Scalable { graph: Arc::clone(&graph), scale, ..scalable });
         if differs {

@@ -41,10 +41,8 @@ impl RunRecord {
     /// # Errors
     /// `Storage`, or `Restore` where it is not one.
     pub(super) async fn read(store: &Arc<dyn ObjectStore>, name: &str) -> Result<Option<Self>> {
-        let path = path(name);
-        let Some((record, _)) = json::read::<Self>(&**store, &path).await? else { return Ok(None) };
-        json::check_format(&path, record.format, FORMAT)?;
-        Ok(Some(record))
+        let found = json::read(&**store, &path(name), FORMAT).await?;
+        Ok(found.map(|(record, _)| record))
     }
 
     /// Writes the record of a name.

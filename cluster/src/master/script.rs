@@ -25,7 +25,7 @@ use super::jobs::Jobs;
 use super::jobs::NameClaim;
 use super::plan_script::{Again, Planned, ScriptPlanner, is_durable};
 use super::rescale::Rescaler;
-use super::submitted::{self, Submitted};
+use super::submitted::Submitted;
 use super::{analyze, job_names, show_jobs};
 use crate::identity::unique_id;
 use crate::job::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
@@ -206,22 +206,7 @@ impl ScriptRun {
         // Nobody reads what the statements answer.
         let (sink, mut unread) = mpsc::channel(QUEUED_ROWS);
         tokio::spawn(async move { while unread.recv().await.is_some() {} });
-        tokio::spawn(async move {
-            match self.steps(steps, &sink).await {
-                Err(Stop::Failed(failed)) => {
-                    tracing::error!(job_id = self.name, error = failed.message, "script failed");
-                    self.scripts.jobs.set_aside(&self.name, &failed.message);
-                }
-                Err(Stop::Cancelled(job)) => {
-                    tracing::info!(job_id = %job, "script cancelled");
-                    self.scripts.jobs.set_aside(&self.name, &format!("job {job} was cancelled"));
-                }
-                Ok(()) | Err(Stop::Gone) => {}
-            }
-            if self.named && !self.scripts.jobs.are_suspended() {
-                submitted::forget(&self.scripts.node.files, &self.name).await;
-            }
-        });
+        tokio::spawn(async move { self.conclude(self.steps(steps, &sink).await).await });
         send(events, Event::JobStarted(started)).await
     }
 

@@ -1,8 +1,8 @@
-//! Submitted scripts outlive their master: what was asked for is kept until they have ended, and a
-//! master that starts takes it up.
+//! The records of submitted scripts. A new leader resumes those that have not ended.
 //!
 //! ```text
-//! jobs/<name>/submitted   Submitted, JSON
+//! jobs/<name>/submitted   Submitted, JSON: the script is running or suspended
+//! jobs/<name>/stopped     the same record, once the script has finished, failed or been cancelled
 //! ```
 
 use std::collections::BTreeMap;
@@ -23,10 +23,15 @@ use super::run_record::RunRecord;
 use crate::job::{CheckpointStore, Head, json};
 use crate::node::Context;
 
+/// The version of the layout.
+const FORMAT: u16 = 1;
+
 /// A script that runs without a client.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Submitted {
+    #[serde(default = "json::first_format")]
+    format: u16,
     /// Tells it from other scripts that were submitted under its name.
     #[serde(default)]
     id: String,
@@ -40,9 +45,14 @@ fn path(name: &str) -> Path {
     Path::from("jobs").join(name).join("submitted")
 }
 
+fn stopped_path(name: &str) -> Path {
+    Path::from("jobs").join(name).join("stopped")
+}
+
 impl Submitted {
     pub(super) fn new(id: &str, request: &ExecuteRequest, given_up: BTreeMap<usize, u64>) -> Self {
         Self {
+            format: FORMAT,
             id: id.to_owned(),
             request: BASE64_STANDARD.encode(request.encode_to_vec()),
             given_up,
@@ -57,14 +67,17 @@ impl Submitted {
         json::write(&**store, &path(name), self).await
     }
 
+    fn request(&self, name: &str) -> Result<ExecuteRequest> {
+        let malformed = |reason: String| Error::Restore { what: path(name).to_string(), reason };
+        let bytes = BASE64_STANDARD.decode(&self.request);
+        let bytes = bytes.map_err(|error| malformed(error.to_string()))?;
+        ExecuteRequest::decode(bytes.as_slice()).map_err(|error| malformed(error.to_string()))
+    }
+
     /// Returns the request with which the script of a name goes on: from its latest checkpoints, or
     /// from the beginning where it has none of its own.
     async fn request_to_go_on(&self, node: &Context, name: &str) -> Result<ExecuteRequest> {
-        let unlike = |reason: String| Error::Restore { what: path(name).to_string(), reason };
-        let bytes = BASE64_STANDARD.decode(&self.request);
-        let bytes = bytes.map_err(|error| unlike(error.to_string()))?;
-        let request = ExecuteRequest::decode(bytes.as_slice());
-        let request = request.map_err(|error| unlike(error.to_string()))?;
+        let request = self.request(name)?;
         let finished = RunRecord::read(&node.files, name).await?.unwrap_or_default().finished;
         let steps = Path::from("jobs").join(name).join("steps");
         let listed = node.files.list_with_delimiter(Some(&steps)).await;
@@ -98,11 +111,25 @@ async fn fetch(store: &CheckpointStore, head: &Head) -> Result<()> {
     errors.into_iter().flatten().find(|error| error.kind() == ErrorKind::Retry).map_or(Ok(()), Err)
 }
 
-/// Forgets the script of a name, which has ended.
-pub(super) async fn forget(store: &Arc<dyn ObjectStore>, name: &str) {
-    if let Err(error) = store.delete(&path(name)).await {
-        tracing::warn!(job_id = name, %error, "a script that has ended would be started again");
+/// Records that the script of a name has ended, if there is one. Its SQL is kept.
+pub(super) async fn retire(store: &Arc<dyn ObjectStore>, name: &str) -> Result<()> {
+    match store.rename(&path(name), &stopped_path(name)).await {
+        Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+        Err(error) => Err(Error::storage(format!("move {}", path(name)), error)),
     }
+}
+
+/// Returns the request that was last submitted under a name, if any was.
+pub(crate) async fn request(
+    store: &Arc<dyn ObjectStore>,
+    name: &str,
+) -> Result<Option<ExecuteRequest>> {
+    for path in [path(name), stopped_path(name)] {
+        if let Some((submitted, _)) = json::read::<Submitted>(&**store, &path, FORMAT).await? {
+            return submitted.request(name).map(Some);
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the names under which scripts are kept.
@@ -120,7 +147,7 @@ pub(super) async fn names(store: &Arc<dyn ObjectStore>) -> Result<Vec<String>> {
 
 /// Returns the id of a submission and the request by which it goes on; `None` where it has ended by now.
 pub(super) async fn read(node: &Context, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
-    let found = json::read::<Submitted>(&*node.files, &path(name)).await?;
+    let found = json::read::<Submitted>(&*node.files, &path(name), FORMAT).await?;
     let Some((submitted, _)) = found else { return Ok(None) };
     let request = submitted.request_to_go_on(node, name).await?;
     Ok(Some((submitted.id, request)))

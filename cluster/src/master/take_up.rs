@@ -1,60 +1,78 @@
-//! Goes on with the scripts that were submitted to the last master.
+//! Resumes the scripts that were submitted to earlier leaders.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;
 
 use super::script::Scripts;
 use super::submitted::{names, read};
 
-/// How long a master waits for the nodes that hold what a script goes on from. One that has just started knows none.
+/// How long a leader waits for the nodes that hold a script's checkpoint. One that has just started knows no nodes.
 const FILES_TIMEOUT: Duration = Duration::from_mins(10);
-/// Time between two tries meanwhile.
-const FILES_INTERVAL: Duration = Duration::from_millis(500);
+/// The first pause between two tries.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The longest pause between two tries to start a suspended script.
+const PAUSE_MAX: Duration = Duration::from_mins(1);
 
-/// Starts the scripts again that ran without a client when the last master ended.
+/// Resumes every submitted script. It keeps trying until the term ends.
 pub(super) async fn take_up(scripts: Arc<Scripts>) {
-    let names = match names(&scripts.node.files).await {
-        Ok(names) => names,
-        Err(error) => return tracing::error!(%error, "submitted scripts are not started again"),
-    };
-    let scripts = &scripts;
-    let of_script = |name: String| async move {
-        match go_on(scripts, &name).await {
-            Ok(()) => tracing::info!(job_id = name, "a submitted script goes on"),
-            Err(error) => {
-                tracing::error!(job_id = name, %error, "a submitted script does not go on");
-                scripts.jobs.set_aside(&name, &error.to_string());
-            }
+    let mut pause = PAUSE;
+    let names = loop {
+        match names(&scripts.node.files).await {
+            Ok(names) => break names,
+            Err(error) => tracing::warn!(%error, "submitted scripts cannot be listed yet"),
         }
+        scripts.node.clock.sleep(pause).await;
+        pause = (2 * pause).min(PAUSE_MAX);
     };
-    join_all(names.into_iter().map(of_script)).await;
+    join_all(names.iter().map(|name| resume_or_suspend(&scripts, name))).await;
 }
 
-async fn go_on(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
+/// Starts a script. If it cannot be read, planned or admitted, it is suspended and tried again.
+async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
+    let (mut pause, mut last_error) = (PAUSE, String::new());
+    while let Err(error) = resume(scripts, name).await {
+        let error = error.to_string();
+        if error != last_error {
+            tracing::error!(job_id = name, error, "a submitted script is suspended");
+        }
+        scripts.jobs.suspend(name, &error);
+        scripts.node.clock.sleep(pause).await;
+        (pause, last_error) = ((2 * pause).min(PAUSE_MAX), error);
+        // Somebody may have cancelled, removed or replaced it.
+        if scripts.jobs.suspended_of(name).is_empty() {
+            return;
+        }
+    }
+    tracing::info!(job_id = name, "a submitted script goes on");
+}
+
+async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     let clock = &scripts.node.clock;
     let deadline = clock.instant() + FILES_TIMEOUT;
     let found = loop {
         match read(&scripts.node, name).await {
             Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
                 tracing::info!(job_id = name, %error, "a submitted script waits for its files");
-                clock.sleep(FILES_INTERVAL).await;
+                clock.sleep(PAUSE).await;
             }
             found => break found?,
         }
     };
     let Some((id, request)) = found else { return Ok(()) };
-    // Whoever looks after the script reads what becomes of it in the list of jobs.
+    // The events end once the script has started. The list of jobs shows what becomes of it.
     let (events, mut unread) = mpsc::channel(1);
     tokio::spawn(Arc::clone(scripts).execute(request, Some(id), events));
     while let Some(event) = unread.recv().await {
         if let Ok(event) = event
-            && let Some(rainstorm_proto::client::execute_event::Event::Failed(failed)) = event.event
+            && let Some(Event::Failed(failed)) = event.event
         {
-            return Err(Error::Invalid(failed.message));
+            let causes = std::iter::once(failed.message).chain(failed.causes);
+            return Err(Error::Invalid(causes.collect::<Vec<_>>().join(": ")));
         }
     }
     Ok(())

@@ -110,7 +110,9 @@ impl Monitor {
 }
 
 fn of_jobs(jobs: &[Job], all: &mut Labelled<'_>) {
-    for state in ["scheduling", "restoring", "running", "restarting", "finished", "failed"] {
+    for state in
+        ["scheduling", "restoring", "running", "restarting", "finished", "failed", "suspended"]
+    {
         let count = jobs.iter().filter(|job| job.state == state).count() as u64;
         all.with(&[("state", &state)]).count("jobs", count, "Jobs that the master knows");
     }

@@ -237,7 +237,7 @@ async fn a_query_that_does_not_fit_the_checkpoint_is_refused() {
     let restore = Some(Restore { epoch: 0 });
     let answer = testbed.run(ExecuteRequest { text, restore, ..named.clone() }).await;
     let message = answer.failed.expect("refused").message;
-    assert!(message.contains("the checkpoint has no state for GroupAggregate"), "{message}");
+    assert!(message.contains("GROUP BY n is new, and the checkpoint has no state"), "{message}");
 
     let restore = Some(Restore { epoch: 7 });
     let other = ExecuteRequest { restore, job_name: "never-run".into(), ..named };

@@ -133,7 +133,8 @@ impl Testbed {
                 if states.contains(&job.state.as_str()) {
                     return job;
                 }
-                let ended = ["cancelled", "failed", "finished"].contains(&job.state.as_str());
+                let ended =
+                    ["cancelled", "failed", "finished", "suspended"].contains(&job.state.as_str());
                 assert!(!ended, "expected {states:?}: {job:?}");
             }
             // Looking again at once would take the processor from the job.

@@ -15,6 +15,7 @@ use rainstorm_proto::client::{
 };
 
 use super::logs::logs;
+use super::script::show_script;
 use super::watch::watch;
 use crate::cli::Context;
 use crate::cli::args::{Cancel, Jobs, JobsCommand, LogFormat, Logs, Savepoint, Target};
@@ -30,6 +31,9 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     }
     if jobs.watch {
         return watch(jobs, context).await;
+    }
+    if let Some(name) = jobs.job.as_ref().filter(|_| jobs.sql) {
+        return show_script(name, &jobs.target, context).await;
     }
     if jobs.events {
         let format = if jobs.format == Format::Json { LogFormat::Json } else { LogFormat::Text };

@@ -11,6 +11,7 @@ mod members;
 mod nexmark;
 mod ring;
 mod run;
+mod script;
 mod serve;
 mod sql;
 mod watch;

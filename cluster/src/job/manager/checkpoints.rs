@@ -96,8 +96,14 @@ impl JobManager {
             return self.give_up(now, failure, effects);
         }
         if is_complete {
-            let manifest =
-                pending.complete(self.committed, &self.graph, generation, attempt, &self.ancestors);
+            let manifest = pending.complete(
+                self.committed,
+                &self.graph,
+                &self.outline,
+                generation,
+                attempt,
+                &self.ancestors,
+            );
             self.storing = Some(Storing::WritingManifest);
             effects.push(Effect::WriteManifest(manifest));
         }

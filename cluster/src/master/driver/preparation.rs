@@ -72,7 +72,8 @@ impl Preparation {
     async fn beginning(&self) -> Result<Prepared> {
         Ok(match &self.config.from {
             Some(path) => {
-                at(restore::savepoint(&*self.runner.node.files, path, &self.graph).await?)
+                let saved = restore::read_savepoint(&*self.runner.node.files, path).await?;
+                at(restore::savepoint(&self.graph, path, saved)?)
             }
             None => Prepared { splits: self.list_splits().await?, ..Prepared::default() },
         })

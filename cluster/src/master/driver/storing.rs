@@ -10,7 +10,7 @@ use tokio::task::JoinError;
 
 use super::Driver;
 use super::preparation::Preparation;
-use crate::job::{CheckpointRef, HeldHead, Kept, Manifest, Message, StatePlace};
+use crate::job::{ATTEMPT_FORMAT, CheckpointRef, HeldHead, Kept, Manifest, Message, StatePlace};
 use crate::master::attempts::{AttemptRecord, StoredGraph};
 use crate::master::convert::SharedGraph;
 
@@ -53,6 +53,7 @@ impl Driver {
         self.storing.spawn(async move {
             let held = held.ok_or_else(without_head)?;
             let record = AttemptRecord {
+                format: ATTEMPT_FORMAT,
                 submission,
                 run: job.run(),
                 generation: held.head.generation,

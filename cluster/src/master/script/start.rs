@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rainstorm_engine::JobId;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::{Error, JobId};
 use rainstorm_planner::script::JobPlan;
 use tokio::sync::mpsc;
 
 use super::{ScriptRun, is_durable};
-use crate::job::{CheckpointStore, JobConfig};
+use crate::job::{CheckpointStore, JobConfig, restore};
 use crate::master::attempts::LastAttempt;
 use crate::master::driver::JobRun;
 use crate::master::events::Stop;
@@ -31,10 +32,10 @@ impl ScriptRun {
             None => None,
         };
         let config = self.config(number, plan, last_attempt.as_ref());
+        let scalable = self.scalable(number, plan, &config, last_attempt.as_ref()).await?;
         let now = scripts.node.clock.now_ms();
         let (job, messages) =
             scripts.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
-        let scalable = self.scalable(number, plan, last_attempt.as_ref());
         let graph = Arc::clone(&scalable.graph);
         if config.durable {
             job.scales_by(scalable);
@@ -50,6 +51,7 @@ impl ScriptRun {
             supersedes: self.superseded(number),
             results,
             submission: self.submission.clone(),
+            resumes: self.is_taken_up,
             last_attempt,
         };
         tokio::spawn(scripts.runner.clone().drive(Arc::clone(&job), run, messages));
@@ -84,14 +86,38 @@ impl ScriptRun {
         }
     }
 
-    fn scalable(&self, number: usize, plan: &JobPlan, last: Option<&LastAttempt>) -> Scalable {
+    async fn scalable(
+        &self,
+        number: usize,
+        plan: &JobPlan,
+        config: &JobConfig,
+        last: Option<&LastAttempt>,
+    ) -> Result<Scalable, Error> {
         let (graph, scale) = match last {
             Some(LastAttempt { graph: Some(graph), record, .. }) => {
                 (Arc::clone(graph), record.scale)
             }
-            _ => (Arc::new(plan.graph.clone()), Scale::planned(&self.again, &plan.graph)),
+            _ => {
+                let graph = self.with_stored_ids(number, &plan.graph, config).await?;
+                (Arc::new(graph), Scale::planned(&self.again, &plan.graph))
+            }
         };
-        Scalable { again: Arc::clone(&self.again), number, graph, scale }
+        Ok(Scalable { again: Arc::clone(&self.again), number, graph, scale })
+    }
+
+    /// Returns the graph with the ids of the checkpoint or savepoint that the job starts from.
+    async fn with_stored_ids(
+        &self,
+        number: usize,
+        graph: &JobGraph,
+        config: &JobConfig,
+    ) -> Result<JobGraph, Error> {
+        let manifest = match (config.restore.and(self.restored.get(&number)), &config.from) {
+            (Some(checkpoint), _) => self.checkpoints(number).manifest(checkpoint).await?,
+            (None, Some(path)) => restore::read_savepoint(&*self.scripts.node.files, path).await?,
+            (None, None) => return Ok(graph.clone()),
+        };
+        Ok(restore::with_stored_ids(graph, &manifest))
     }
 
     /// Returns the checkpoints of other steps that are garbage once this step's job has one of its

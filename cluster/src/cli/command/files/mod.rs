@@ -80,7 +80,7 @@ impl Files {
     }
 }
 
-async fn open(target: &FsTarget, creates: bool, context: &Context) -> Result<Files> {
+pub(super) async fn open(target: &FsTarget, creates: bool, context: &Context) -> Result<Files> {
     if let Some(node) = &target.master {
         return remote(node, context).await;
     }

@@ -1,0 +1,35 @@
+//! `rainstorm jobs NAME --sql`.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use rainstorm_proto::client::ExecuteRequest;
+
+use super::files::open;
+use crate::cli::Context;
+use crate::cli::args::{FsTarget, Target};
+use crate::cli::error::{CliError, Result};
+use crate::cli::execute::complain;
+use crate::cli::output::write_results;
+use crate::master::submitted_request;
+
+/// Prints the SQL of a submitted script, and on standard error what else it was submitted with.
+pub(super) async fn show_script(name: &str, target: &Target, context: &Context) -> Result<()> {
+    let fetch = async {
+        let target = FsTarget { master: target.master.clone(), data: target.data.clone() };
+        let files = open(&target, false, context).await?;
+        let found = submitted_request(&files.store(), name).await;
+        found.map_err(|error| CliError::failed(format!("read the SQL of {name}"), &error))
+    };
+    let found = context.interrupt.begin().or_interrupted(fetch).await?;
+    let ExecuteRequest { text, base_directory, settings, variables, .. } = found
+        .ok_or_else(|| CliError::new(format!("no script was submitted under the name {name}")))?;
+    let mut note = format!("relative paths are under {base_directory}\n");
+    for (flag, values) in [("--set", settings), ("-D", variables)] {
+        for (key, value) in values.into_iter().collect::<BTreeMap<_, _>>() {
+            let _ = writeln!(note, "submitted with {flag} '{key}={value}'");
+        }
+    }
+    complain(&note);
+    write_results(text.as_bytes())
+}
