@@ -1,0 +1,128 @@
+//! Runs a cluster of processes in a temporary directory.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+use tokio::time::{Instant, MissedTickBehavior};
+
+/// Names another program to test, such as the build of a release.
+const PROGRAM: &str = "COMPAT_PROGRAM";
+/// Only a failing test waits this long.
+const TIMEOUT: Duration = Duration::from_mins(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Nodes and their working directory. Each node's data directory is named after the node.
+pub(crate) struct Cluster {
+    nodes: Vec<Child>,
+    /// The nodes' addresses, in the order they were started.
+    pub(crate) addresses: Vec<String>,
+    directory: TempDir,
+}
+
+impl Cluster {
+    /// Creates the working directory and starts no node.
+    pub(crate) fn new() -> Self {
+        Self { nodes: Vec::new(), addresses: Vec::new(), directory: tempfile::tempdir().unwrap() }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Prepares a command that uses the first node, if one runs.
+    pub(crate) fn command(&self, arguments: &[impl AsRef<str>]) -> Command {
+        let program = std::env::var_os(PROGRAM);
+        let mut command =
+            Command::new(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_rainstorm").into()));
+        for (name, _) in std::env::vars_os() {
+            if name.to_string_lossy().starts_with("RAINSTORM_") {
+                command.env_remove(name);
+            }
+        }
+        command.envs(self.addresses.first().map(|address| ("RAINSTORM_MASTER", address)));
+        command.current_dir(self.path()).args(arguments.iter().map(AsRef::as_ref));
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.kill_on_drop(true);
+        command
+    }
+
+    /// Starts a master or a worker, which joins the first node.
+    pub(crate) async fn start(&mut self, role: &str, name: &str) {
+        let mut command = self.command(&[role, "--name", name, "--data", name]);
+        // The stored log lines get older every day.
+        command.args(["--listen", "127.0.0.1:0", "--log-retention", "36500 d"]);
+        if let Some(first) = self.addresses.first() {
+            command.args(["--join", first]);
+        }
+        if role == "worker" {
+            command.args(["--slots", "2"]);
+        }
+        let errors = self.path().join(format!("{name}.stderr"));
+        let mut node = command.stderr(File::create(&errors).unwrap()).spawn().unwrap();
+        let mut lines = BufReader::new(node.stdout.as_mut().unwrap()).lines();
+        let Some(line) = lines.next_line().await.unwrap() else {
+            panic!("{role} {name} did not start: {}", fs::read_to_string(errors).unwrap());
+        };
+        self.addresses.push(line.split_whitespace().nth(1).unwrap().to_owned());
+        self.nodes.push(node);
+    }
+
+    /// Runs a command and returns its output, or its error message.
+    pub(crate) async fn attempt(&self, arguments: &[impl AsRef<str>]) -> Result<String, String> {
+        let Output { status, stdout, stderr } = self.command(arguments).output().await.unwrap();
+        if status.success() {
+            return Ok(String::from_utf8(stdout).unwrap());
+        }
+        let words: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
+        Err(format!(
+            "rainstorm {}: {status}: {}",
+            words.join(" "),
+            String::from_utf8_lossy(&stderr)
+        ))
+    }
+
+    /// Runs a command that must succeed.
+    pub(crate) async fn run(&self, arguments: &[impl AsRef<str>]) -> String {
+        self.attempt(arguments).await.unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// Lists the jobs.
+    ///
+    /// # Panics
+    /// If a job has failed or is suspended.
+    pub(crate) async fn jobs(&self) -> Result<Vec<Value>, String> {
+        let jobs = json_lines(&self.attempt(&["jobs", "--format", "json"]).await?);
+        for job in &jobs {
+            assert!(job["state"] != "failed" && job["state"] != "suspended", "{job}");
+        }
+        Ok(jobs)
+    }
+}
+
+/// Parses the output of `--format json`.
+pub(crate) fn json_lines(output: &str) -> Vec<Value> {
+    output.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Repeats an attempt until it succeeds.
+///
+/// # Panics
+/// With the last error, if the attempt keeps failing.
+pub(crate) async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut polls = tokio::time::interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        polls.tick().await;
+        match attempt().await {
+            Ok(value) => return value,
+            Err(error) => assert!(Instant::now() < deadline, "{error}"),
+        }
+    }
+}

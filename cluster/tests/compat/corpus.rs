@@ -1,0 +1,144 @@
+//! Opens each item of the corpus, resumes its jobs and compares their rows.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::cluster::{Cluster, eventually};
+use crate::recorded;
+
+/// What to do with an archive, and what the release that wrote it printed.
+#[derive(Deserialize)]
+struct Item {
+    /// Commands that run before any node starts.
+    before_start: Vec<Vec<String>>,
+    masters: Vec<String>,
+    worker: String,
+    /// Output at the time of the stop.
+    stored: BTreeMap<String, Check>,
+    /// Commands that restore jobs and add the remaining input.
+    commands: Vec<Vec<String>>,
+    /// Output at the end of a run that was never stopped.
+    r#final: BTreeMap<String, Check>,
+}
+
+/// A command and its sorted output.
+#[derive(Deserialize)]
+struct Check {
+    command: Vec<String>,
+    lines: Vec<String>,
+}
+
+impl Check {
+    async fn compare(&self, name: &str, cluster: &Cluster) -> Result<(), String> {
+        let output = cluster.attempt(&self.command).await?;
+        let mut unexpected: Vec<&str> = output.lines().collect();
+        let mut missing = Vec::new();
+        for line in &self.lines {
+            match unexpected.iter().position(|found| found == line) {
+                Some(index) => drop(unexpected.remove(index)),
+                None => missing.push(line),
+            }
+        }
+        if missing.is_empty() && unexpected.is_empty() {
+            return Ok(());
+        }
+        Err(format!("{name}: missing lines {missing:#?}, unexpected lines {unexpected:#?}"))
+    }
+}
+
+/// Waits until each check has printed its expected lines.
+async fn wait_for(checks: &BTreeMap<String, Check>, cluster: &Cluster) {
+    for (name, check) in checks {
+        eventually(async || {
+            let result = check.compare(name, cluster).await;
+            if result.is_err() {
+                // A failed job explains more than missing rows do.
+                cluster.jobs().await?;
+            }
+            result
+        })
+        .await;
+    }
+}
+
+/// Waits until each job has ended or has taken two more checkpoints, which publish any surplus rows.
+async fn wait_for_checkpoints(cluster: &Cluster) {
+    let checkpoint = |job: &Value| job["checkpoint"].as_u64().unwrap_or(0);
+    let before = eventually(async || cluster.jobs().await).await;
+    let is_done = |job: &Value| {
+        let earlier = before.iter().find(|earlier| earlier["job"] == job["job"]);
+        job["state"] == "finished"
+            || job["state"] == "cancelled"
+            || checkpoint(job) >= earlier.map_or(0, checkpoint) + 2
+    };
+    eventually(async || match cluster.jobs().await?.iter().find(|job| !is_done(job)) {
+        Some(job) => Err(format!("a job takes no checkpoints: {job}")),
+        None => Ok(()),
+    })
+    .await;
+}
+
+/// Unpacks an item and starts its nodes.
+async fn open(name: &str, item: &Item) -> Cluster {
+    let mut cluster = Cluster::new();
+    let mut tar = Command::new("tar");
+    tar.arg("-xJf").arg(recorded(&format!("{name}.tar.xz"))).current_dir(cluster.path());
+    assert!(tar.status().await.unwrap().success(), "unpacking {name} needs tar and xz");
+    for command in &item.before_start {
+        cluster.run(command).await;
+    }
+    for master in &item.masters {
+        // A master refuses a copied directory until its operator removes this mark.
+        let mark = cluster.path().join(master).join("original");
+        if mark.exists() {
+            fs::remove_file(mark).unwrap();
+        }
+        cluster.start("master", master).await;
+    }
+    cluster.start("worker", &item.worker).await;
+    eventually(async || cluster.jobs().await).await;
+    cluster
+}
+
+async fn resume(name: &str) {
+    let text = fs::read_to_string(recorded(&format!("{name}.json"))).unwrap();
+    let item: Item = serde_json::from_str(&text).unwrap();
+    let cluster = open(name, &item).await;
+    wait_for(&item.stored, &cluster).await;
+    for command in &item.commands {
+        cluster.run(command).await;
+    }
+    wait_for(&item.r#final, &cluster).await;
+    wait_for_checkpoints(&cluster).await;
+    wait_for(&item.r#final, &cluster).await;
+}
+
+macro_rules! items {
+    ($($test:ident: $item:literal,)*) => {
+        $(
+            #[tokio::test]
+            async fn $test() {
+                resume($item).await;
+            }
+        )*
+    };
+}
+
+items! {
+    catalog_and_tables_of_0_1_0_open: "1dead9b/catalog",
+    aggregates_of_0_1_0_resume: "1dead9b/aggregates",
+    windows_of_0_1_0_resume: "1dead9b/windows",
+    joins_of_0_1_0_resume: "1dead9b/joins",
+    top_n_and_over_of_0_1_0_resume: "1dead9b/ranks",
+    sources_and_sinks_of_0_1_0_resume: "1dead9b/tables",
+    bounded_jobs_of_0_1_0_finish: "1dead9b/bounded",
+    jobs_of_0_1_0_resume_inside_files: "1dead9b/inside_files",
+    checkpoints_and_savepoints_of_0_1_0_restore: "1dead9b/restores",
+    three_masters_of_0_1_0_restart: "1dead9b/three_masters",
+    backup_of_0_1_0_restores: "1dead9b/backup",
+    catalog_and_tables_of_adb8e90_open: "adb8e90/catalog",
+}

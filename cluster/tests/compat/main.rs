@@ -1,0 +1,24 @@
+//! Checks this program against what earlier releases stored and offered. `tests/compat/README.md`
+//! describes the recorded data.
+
+#![allow(clippy::unwrap_used, reason = "test support code fails by panicking, too")]
+
+mod cluster;
+mod command_line;
+mod corpus;
+mod outputs;
+mod pins;
+mod protocol;
+
+/// The public Rust paths of 0.1.0 still compile.
+#[allow(unused_imports, reason = "the imports are the test")]
+mod rust_paths_of_0_1_0 {
+    include!("../../../tests/compat/1dead9b/interface/rust_paths.rs");
+}
+
+use std::path::{Path, PathBuf};
+
+/// Returns a path in `tests/compat`.
+fn recorded(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat").join(path)
+}

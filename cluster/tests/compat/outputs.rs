@@ -1,0 +1,301 @@
+//! What a running cluster offers to programs: exit codes, output fields, tables, settings and HTTP.
+
+use std::fs;
+
+use regex::Regex;
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+
+use crate::cluster::{Cluster, eventually, json_lines};
+use crate::pins::{Facts, assert_kept, compare, pinned};
+
+const TICKS: &str = "CREATE TEMPORARY TABLE ticks (n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+  WITH ('connector' = 'datagen', 'rows-per-second' = '100');
+CREATE TEMPORARY TABLE nowhere (n BIGINT) WITH ('connector' = 'blackhole');";
+const COUNTING: &str = "SET 'execution.checkpointing.interval' = '500 ms';
+INSERT INTO nowhere SELECT COUNT(*) FROM ticks GROUP BY TUMBLE(ts, INTERVAL '1' SECOND);";
+const FAILING: &str = "INSERT INTO nowhere SELECT n / (n - n) FROM ticks;";
+const VALUES: &str = "SELECT 1 AS i, 1.5 AS d, CAST(2.5 AS DOUBLE) AS f, 'a' AS s, TRUE AS b,
+  DATE '2020-01-02' AS `day`, TIMESTAMP '2020-01-02 03:04:05' AS ts, ARRAY[1] AS list;";
+
+/// Starts a master and a worker, with a running job `counting` that has a checkpoint.
+async fn running_cluster() -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.start("master", "m1").await;
+    cluster.start("worker", "w1").await;
+    let files = [
+        ("counting.sql", format!("{TICKS}{COUNTING}")),
+        ("failing.sql", format!("{TICKS}{FAILING}")),
+        ("endless.sql", format!("{TICKS}SELECT n FROM ticks;")),
+        ("values.sql", VALUES.to_owned()),
+        ("imported.log", r#"{"level":"warn","message":"pinned","user":"ada"}"#.to_owned() + "\n"),
+        ("large", "x".repeat(100_000)),
+    ];
+    for (name, text) in files {
+        fs::write(cluster.path().join(name), text).unwrap();
+    }
+    for command in [
+        "submit counting.sql --name counting",
+        "logs import imported.log --format json",
+        "fs put large /data/large",
+        "fs cat /data/large",
+    ] {
+        cluster.run(&words(command)).await;
+    }
+    eventually(async || {
+        let jobs = cluster.jobs().await?;
+        let has_checkpoint = jobs.iter().any(|job| job["checkpoint"].as_u64() > Some(1));
+        has_checkpoint.then_some(()).ok_or_else(|| format!("no checkpoint: {jobs:?}"))
+    })
+    .await;
+    cluster
+}
+
+fn words(command: &str) -> Vec<&str> {
+    command.split(' ').collect()
+}
+
+/// Commands that succeed, are misused or fail. Those with `-h` use flags that the help hides.
+const EXITING: &[&str] = &[
+    "--version",
+    "-V",
+    "--help",
+    "master --end-with-stdin -h",
+    "worker --end-with-stdin -h",
+    "submit --format json -h",
+    "--data somewhere jobs -h",
+    "no-such-command",
+    "jobs --no-such-flag",
+    "jobs --format no-such-format",
+    "jobs --config missing.toml",
+    "run",
+    "run values.sql",
+    "run values.sql --set no.such.key=1",
+    "run missing.sql",
+    "run failing.sql",
+    "submit missing.sql",
+    "submit counting.sql --name counting",
+    "sql -c nonsense",
+    "jobs counting",
+    "jobs missing",
+    "jobs remove counting",
+    "cancel missing",
+    "savepoint missing",
+    "drain missing",
+    "maintenance missing 0",
+    "decommission missing",
+    "masters remove missing",
+    "masters backup backup",
+    "masters restore missing --data restored",
+    "logs --grep pinned",
+    "logs --grep ^no.such.line$",
+    "logs --grep (",
+    "fs ls /data",
+    "fs ls /missing",
+    "fs cat /missing",
+    "fs stat /missing",
+    "fs rm /missing",
+    "fs rm --force /missing",
+    "fs rm /data",
+    "fs put --create large /data/large",
+    "fs fsck",
+    "init --data m1",
+];
+
+/// Starts a query that never ends, and waits for its first line.
+async fn endless_query(cluster: &Cluster) -> Child {
+    let mut query = cluster.command(&words("run endless.sql --format csv")).spawn().unwrap();
+    let mut lines = BufReader::new(query.stdout.as_mut().unwrap()).lines();
+    lines.next_line().await.unwrap().unwrap();
+    query
+}
+
+#[tokio::test]
+async fn exit_codes_are_kept() {
+    let cluster = running_cluster().await;
+    let mut outputs = Vec::new();
+    for command in EXITING {
+        let output = cluster.command(&words(command)).output().await.unwrap();
+        outputs.push((format!("rainstorm {command}"), output));
+    }
+
+    let query = endless_query(&cluster).await;
+    let process = query.id().unwrap().to_string();
+    assert!(Command::new("kill").args(["-INT", &process]).status().await.unwrap().success());
+    outputs.push(("an interrupted query".to_owned(), query.wait_with_output().await.unwrap()));
+
+    let mut query = endless_query(&cluster).await;
+    drop(query.stdout.take());
+    let output = query.wait_with_output().await.unwrap();
+    outputs.push(("a query whose output is closed".to_owned(), output));
+
+    let facts = outputs
+        .iter()
+        .map(|(command, output)| format!("{command} exits with {}", output.status.code().unwrap()));
+    assert_kept("exit_codes", &facts.collect());
+}
+
+/// Commands with `--format csv` and `--format json`.
+const TABULAR: &[&str] = &[
+    "jobs",
+    "jobs counting",
+    "members",
+    "masters",
+    "ring",
+    "config",
+    "fs df",
+    "fs cache",
+    "run values.sql",
+];
+/// Commands with `--format json` only.
+const JSON_ONLY: &[&str] = &["logs --grep ^pinned", "nexmark --queries q0 --events 100"];
+const STATEMENTS: &[&str] =
+    &["SHOW TABLES", "SHOW JOBS", "SHOW FUNCTIONS", "SET", "DESCRIBE rainstorm.files"];
+
+/// Adds the name and type of each field that is not null.
+fn add_fields(facts: &mut Facts, prefix: &str, object: &Value) {
+    for (name, value) in object.as_object().unwrap() {
+        let kind = match value {
+            Value::Null => continue,
+            Value::Bool(_) => "a boolean",
+            Value::Number(_) => "a number",
+            Value::String(_) => "a string",
+            Value::Array(_) => "an array",
+            Value::Object(_) => {
+                add_fields(facts, &format!("{prefix}{name}."), value);
+                "an object"
+            }
+        };
+        facts.insert(format!("{prefix}{name} is {kind}"));
+    }
+}
+
+async fn output_facts(cluster: &Cluster) -> Result<Facts, String> {
+    let mut facts = Facts::new();
+    let statements = STATEMENTS.iter().map(|statement| (vec!["sql", "-c", *statement], true));
+    let tabular = TABULAR.iter().map(|command| (words(command), true));
+    let json_only = JSON_ONLY.iter().map(|command| (words(command), false));
+    for (command, has_csv) in statements.chain(tabular).chain(json_only) {
+        let name = command.join(" ");
+        let json = cluster.attempt(&[&command[..], &["--format", "json"]].concat()).await?;
+        for row in json_lines(&json) {
+            add_fields(&mut facts, &format!("{name}: JSON field "), &row);
+        }
+        if has_csv {
+            let csv = cluster.attempt(&[&command[..], &["--format", "csv"]].concat()).await?;
+            let columns = (1..).zip(csv.lines().next().unwrap_or_default().split(','));
+            facts.extend(columns.map(|(n, column)| format!("{name}: CSV column {n} is {column}")));
+        }
+    }
+    // Each kind of event has fields of its own. Only those of all events are pinned.
+    let events = cluster.attempt(&words("jobs counting --events --format json")).await?;
+    let fields = json_lines(&events).into_iter().map(|event| {
+        let mut fields = Facts::new();
+        add_fields(&mut fields, "jobs counting --events: JSON field ", &event);
+        fields
+    });
+    facts.extend(fields.reduce(|shared, fields| &shared & &fields).unwrap_or_default());
+    Ok(facts)
+}
+
+#[tokio::test]
+async fn output_fields_are_kept() {
+    let cluster = running_cluster().await;
+    cluster.run(&["sql", "-c", "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole')"]).await;
+    // A failed job has an end and an error.
+    cluster.attempt(&words("run failing.sql --name failing")).await.unwrap_err();
+    eventually(async || compare("outputs", &output_facts(&cluster).await?)).await;
+}
+
+const SYSTEM_TABLES: &[&str] = &[
+    "rainstorm.checkpoints",
+    "rainstorm.chunks",
+    "rainstorm.files",
+    "rainstorm.functions",
+    "rainstorm.jobs",
+    "rainstorm.logs",
+    "rainstorm.members",
+    "rainstorm.metrics",
+    "rainstorm.operators",
+    "rainstorm.settings",
+    "rainstorm.tasks",
+    "information_schema.columns",
+    "information_schema.schemata",
+    "information_schema.tables",
+    "information_schema.views",
+];
+
+async fn query(cluster: &Cluster, sql: &str) -> Vec<Value> {
+    json_lines(&cluster.run(&["sql", "--format", "json", "-c", sql]).await)
+}
+
+#[tokio::test]
+async fn columns_of_system_tables_are_kept() {
+    let mut cluster = Cluster::new();
+    cluster.start("master", "m1").await;
+    let mut facts = Facts::new();
+    for table in SYSTEM_TABLES {
+        for (n, column) in (1..).zip(query(&cluster, &format!("DESCRIBE {table}")).await) {
+            let [name, kind] = ["name", "type"].map(|field| column[field].as_str().unwrap());
+            facts.insert(format!("{table} column {n} is {name} {kind}"));
+        }
+    }
+    assert_kept("system_tables", &facts);
+}
+
+#[tokio::test]
+async fn settings_are_kept() {
+    let mut cluster = Cluster::new();
+    cluster.start("master", "m1").await;
+    let settings = query(&cluster, "SET").await;
+    let keys = settings.iter().map(|row| format!("SET lists {}", row["key"].as_str().unwrap()));
+    assert_kept("settings", &keys.collect());
+    for statements in pinned("settings.sql") {
+        cluster.run(&["sql", "-c", &statements]).await;
+    }
+}
+
+async fn get(address: &str, path: &str) -> String {
+    let mut connection = TcpStream::connect(address).await.unwrap();
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    connection.write_all(request.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+async fn http_facts(cluster: &Cluster) -> Facts {
+    let label = Regex::new(r#"(\w+)="([^"]*)""#).unwrap();
+    let mut facts = Facts::new();
+    for (role, address) in ["master", "worker"].into_iter().zip(&cluster.addresses) {
+        for path in ["/healthz", "/readyz", "/metrics"] {
+            let response = get(address, path).await;
+            let status = response.split(' ').nth(1).unwrap();
+            facts.insert(format!("{role} answers GET {path} with {status}"));
+            for line in response.lines() {
+                if let Some(kind) = line.strip_prefix("content-type: ") {
+                    facts.insert(format!("{role} answers GET {path} in {kind}"));
+                } else if let Some(metric) = line.strip_prefix("# TYPE ") {
+                    facts.insert(format!("{role} metric {}", metric.replace(' ', " is a ")));
+                } else if line.starts_with("rainstorm_") {
+                    let name = line.split(['{', ' ']).next().unwrap();
+                    facts.insert(format!("{role} series {name}"));
+                    for (_, [key, value]) in label.captures_iter(line).map(|it| it.extract()) {
+                        let value =
+                            if key == "state" { format!("={value}") } else { String::new() };
+                        facts.insert(format!("{role} series {name} has label {key}{value}"));
+                    }
+                }
+            }
+        }
+    }
+    facts
+}
+
+#[tokio::test]
+async fn routes_and_metrics_are_kept() {
+    let cluster = running_cluster().await;
+    eventually(async || compare("http", &http_facts(&cluster).await)).await;
+}
