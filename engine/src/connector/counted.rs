@@ -9,9 +9,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Split;
+use super::position_version::versioned;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
+
+/// The newest version of a position that this release reads. Version 1 does not state its version.
+const POSITION_VERSION: u64 = 1;
 
 /// A split's share of the numbers `0, 1, 2, …`: they are dealt out in blocks in turn, so that
 /// splits read side by side advance in step.
@@ -39,7 +43,8 @@ impl Share {
             what: format!("source position {position}"),
             reason: reason.to_owned(),
         };
-        let value: Value = serde_json::from_str(position).map_err(|_| invalid("it is not JSON"))?;
+        let value = versioned(position, "the position of a generator", POSITION_VERSION)?;
+        let value = value.ok_or_else(|| invalid("it is not a JSON object"))?;
         let number = |key: &str| {
             value.get(key).and_then(Value::as_u64).ok_or_else(|| invalid("a number is missing"))
         };
@@ -249,5 +254,12 @@ mod tests {
         for position in ["", "{}", r#"{"split":2,"splits":2,"block":1,"next":0}"#] {
             assert!(matches!(Share::parse(position), Err(Error::Restore { .. })), "{position}");
         }
+    }
+
+    #[test]
+    fn a_position_of_a_newer_version_is_refused() {
+        let position = r#"{"version":2,"split":0,"splits":2,"block":1,"next":0}"#;
+        let error = Share::parse(position).unwrap_err().to_string();
+        assert!(error.contains("the position of a generator: it has version 2"), "{error}");
     }
 }

@@ -10,6 +10,7 @@ mod counted;
 pub mod datagen;
 pub mod filesystem;
 pub mod nexmark;
+mod position_version;
 pub mod print;
 mod random;
 mod registry;
@@ -79,6 +80,11 @@ pub trait Source: Debug + Send + Sync {
         false
     }
 
+    /// Returns the name that users know the split with this id by, such as a file's path.
+    fn split_name(&self, id: &str) -> String {
+        id.to_owned()
+    }
+
     /// Opens a split at its position.
     ///
     /// # Errors
@@ -127,6 +133,12 @@ pub trait Watch: Debug + Send + Sync {
 
     /// Learns how far such a split has been cut, and whether there is another piece for now.
     fn cut(&self, id: &str, position: &str, has_more: bool);
+
+    /// Names the sequence that a split belongs to, such as a log with its rotated files. If the
+    /// order of rows is visible, one subtask reads all splits of a sequence.
+    fn sequence(&self, split: &Split) -> String {
+        split.id.clone()
+    }
 
     /// Returns the splits that stand for what it does not know.
     fn splits(&self) -> Vec<Split>;

@@ -77,6 +77,7 @@ pub(super) fn open_inlet(
     let splits = std::mem::take(&mut task.splits);
     let idle_timeout = task.graph.settings.idle_timeout;
     let driver = SourceDriver::new(source, clock, splits, prepare, spec, idle_timeout)
-        .staying_open(task.graph.stays_open(stage.id));
+        .staying_open(task.graph.stays_open(stage.id))
+        .reporting_to(Arc::clone(&task.metrics));
     Ok(Inlet::Source(Box::new(driver)))
 }

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use super::{Meter, Stopwatch};
+use super::{Meter, Stopwatch, WatermarkSplits};
 use crate::graph::Stage;
 use crate::state::Counts;
 
@@ -29,6 +29,7 @@ pub struct TaskMetrics {
     pub(super) chain: OnceLock<Vec<Arc<Meter>>>,
     /// Of its sink or its output channels.
     pub outlet: Meter,
+    watermark_splits: Mutex<WatermarkSplits>,
 }
 
 impl TaskMetrics {
@@ -40,6 +41,17 @@ impl TaskMetrics {
         let source = stage.source.iter().map(|_| &self.inlet);
         let sink = stage.sink.iter().map(|_| &self.outlet);
         source.chain(chain.iter().map(AsRef::as_ref)).chain(sink).collect()
+    }
+
+    /// Returns the splits that determine the watermark of the task's source.
+    #[must_use]
+    pub fn watermark_splits(&self) -> WatermarkSplits {
+        self.lock_watermark_splits().clone()
+    }
+
+    pub(super) fn lock_watermark_splits(&self) -> MutexGuard<'_, WatermarkSplits> {
+        // Nothing panics while the lock is held.
+        self.watermark_splits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes what the operators have counted.

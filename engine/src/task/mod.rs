@@ -4,9 +4,11 @@
 //! what comes out. It never blocks a thread: where an output is full it waits without holding
 //! the core. All tasks run on a runtime of their own, apart from the one that serves the network.
 
+mod batch_watermark;
 mod chain;
 mod channel;
 mod gate;
+mod indexed;
 mod inlet;
 mod local;
 mod meter;
@@ -15,9 +17,11 @@ mod outlet;
 mod output;
 mod pool;
 mod run;
+mod shared_split;
 mod source;
 mod split;
 mod stopwatch;
+mod watermark_splits;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -39,6 +43,7 @@ pub use metrics::TaskMetrics;
 pub use pool::{SplitPool, share_splits};
 pub use run::run;
 pub use stopwatch::{Activity, Stopwatch};
+pub use watermark_splits::{SplitWatermark, WatermarkSplits};
 pub use wire::{CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire};
 
 use crate::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Result, StageId};

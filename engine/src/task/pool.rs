@@ -11,6 +11,8 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use tokio::sync::watch;
 
+use super::indexed::Indexed;
+use super::shared_split::{Piece, SharedIndex, SharedSplit};
 use super::{TaskId, TaskSplits};
 use crate::batch_query::source_of;
 use crate::connector::{
@@ -53,42 +55,15 @@ struct State {
     /// The latest barrier that any subtask has passed while there was something to take.
     epoch: Epoch,
     /// Those that have not ended, by their numbers.
-    splits: BTreeMap<usize, SharedSplit>,
-    /// How many there were.
-    known: usize,
-    /// Of those from this number on no piece has been made.
-    uncut: usize,
-    /// The highest watermark of splits that have ended.
-    reached: TimestampMs,
+    splits: Indexed<SharedSplit, SharedIndex>,
+    /// The highest watermark of splits that have ended, and the id of that split if it is known.
+    reached: (TimestampMs, Option<Arc<str>>),
     /// What comes of looking for splits that are added, while that is under way.
     look: Option<Step>,
     has_looked: bool,
     /// What it failed with.
     failed: Option<Error>,
 }
-
-/// A split of which not all has been read.
-struct SharedSplit {
-    id: String,
-    /// Where that begins of which no pieces have been made.
-    rest: Option<String>,
-    /// Whether the watch knows that, too.
-    is_followed: bool,
-    /// The highest watermark of what has been read.
-    watermark: TimestampMs,
-    /// What makes pieces of it, once it has been opened and while it makes none.
-    pieces: Option<Box<dyn Pieces>>,
-    /// The next piece in the making.
-    cut: Option<Step>,
-    /// The piece that has been made, or why there is none, until somebody takes it.
-    ready: Option<Result<Piece>>,
-    /// The pieces that are being read, by number, with the watermark of each.
-    open: BTreeMap<usize, TimestampMs>,
-    /// How many have been taken.
-    taken: usize,
-}
-
-type Piece = (Split, Box<dyn SplitReader>);
 
 /// Something that several subtasks wait for. Each of them drives it on, so that none that has no
 /// time for it holds the others up.
@@ -153,96 +128,17 @@ pub fn share_splits(
     Ok(shared)
 }
 
-impl std::fmt::Debug for SharedSplit {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { id, rest, watermark, open, .. } = self;
-        write!(f, "{id} from {rest:?}, watermark {watermark}, open {open:?}")
-    }
-}
-
-impl SharedSplit {
-    fn new(state: SplitState, is_followed: bool) -> Self {
-        Self {
-            id: state.split.id,
-            rest: Some(state.split.position),
-            is_followed,
-            watermark: state.watermark,
-            pieces: None,
-            cut: None,
-            ready: None,
-            open: BTreeMap::new(),
-            taken: 0,
-        }
-    }
-
-    /// Tells whether something of it is still to be taken.
-    fn has_more(&self) -> bool {
-        self.rest.is_some() || self.ready.is_some()
-    }
-
-    /// Returns the subtask that reads it where only one does: the same for all that is added to it.
-    fn reader(&self, readers: usize) -> usize {
-        (hash_bytes(self.id.as_bytes()) % readers as u64) as usize
-    }
-
-    /// Learns that a piece has been made, or why there is none.
-    fn take_in(&mut self, made: Result<(Piece, Box<dyn Pieces>)>, watch: Option<&dyn Watch>) {
-        self.cut = None;
-        self.ready = Some(made.map(|(piece, pieces)| {
-            let position = pieces.position();
-            if let Some(watch) = watch.filter(|_| self.is_followed) {
-                watch.cut(&self.id, &position, pieces.has_more());
-            }
-            self.rest = pieces.has_more().then_some(position);
-            self.pieces = Some(pieces);
-            piece
-        }));
-    }
-
-    /// Returns the piece that has been made and that nobody has taken.
-    fn untaken(&self) -> Option<&Piece> {
-        self.ready.as_ref().and_then(|piece| piece.as_ref().ok())
-    }
-
-    /// Returns the states of what has not been taken and the watch does not know.
-    fn states(&self) -> impl Iterator<Item = SplitState> + '_ {
-        let rest = self.rest.clone().filter(|_| !self.is_followed);
-        let rest = rest.map(|position| Split { id: self.id.clone(), position });
-        let splits = self.untaken().map(|(split, _)| split.clone()).into_iter().chain(rest);
-        splits.map(|split| SplitState { split, watermark: self.watermark, finished: false })
-    }
-}
-
 impl State {
-    fn add(&mut self, split: SplitState, is_followed: bool) {
-        self.splits.insert(self.known, SharedSplit::new(split, is_followed));
-        self.known += 1;
-    }
-
     fn end_piece(&mut self, key: PieceKey) -> Option<TimestampMs> {
-        let split = self.splits.get_mut(&key.0)?;
-        split.open.remove(&key.1);
-        let watermark = split.watermark;
-        let has_ended = split.open.is_empty() && !split.has_more();
-        has_ended.then(|| {
-            self.splits.remove(&key.0);
-            self.reached = self.reached.max(watermark);
-            watermark
-        })
-    }
-
-    /// Learns what was found by looking for splits.
-    fn take_in(&mut self, watch: &dyn Watch, found: Result<Vec<Split>>) {
-        self.look = None;
-        self.has_looked = true;
-        match found {
-            Ok(found) => {
-                watch.add(&found);
-                let found = found.into_iter().map(SplitState::unread);
-                found.for_each(|split| self.add(split, watch.follows()));
-            }
-            Err(error) => self.failed = Some(error),
+        let has_ended = self.splits.update(key.0, |split| {
+            split.open.remove(&key.1);
+            split.open.is_empty() && !split.has_more()
+        })?;
+        let split = has_ended.then(|| self.splits.remove(key.0))??;
+        if split.watermark > self.reached.0 {
+            self.reached = (split.watermark, Some(split.id));
         }
+        Some(split.watermark)
     }
 }
 
@@ -259,13 +155,38 @@ impl SplitPool {
     ) -> Result<Self> {
         let reached = splits.iter().map(|split| split.watermark).max();
         let watch = source.watch(&mut splits)?;
-        let mut state = State { reached: reached.unwrap_or(TimestampMs::MIN), ..State::default() };
-        splits
-            .into_iter()
-            .filter(|split| !split.finished)
-            .for_each(|split| state.add(split, false));
-        let (progress, state) = (watch::Sender::new(()), Mutex::new(state));
-        Ok(Self { source, watch, readers, reading, progress, state })
+        let reached = (reached.unwrap_or(TimestampMs::MIN), None);
+        let state = Mutex::new(State { reached, ..State::default() });
+        let pool =
+            Self { source, watch, readers, reading, progress: watch::Sender::new(()), state };
+        for split in splits.into_iter().filter(|split| !split.finished) {
+            pool.add(&mut pool.lock(), split, false);
+        }
+        Ok(pool)
+    }
+
+    fn add(&self, state: &mut State, split: SplitState, is_followed: bool) {
+        let reader = self.reading.in_order.then(|| {
+            let sequence = self.watch.as_ref().map(|watch| watch.sequence(&split.split));
+            let sequence = sequence.as_ref().unwrap_or(&split.split.id);
+            (hash_bytes(sequence.as_bytes()) % self.readers as u64) as usize
+        });
+        state.splits.push(SharedSplit::new(split, is_followed, reader, self.reading.by_time));
+    }
+
+    /// Adds the splits that the watch has found.
+    fn add_found(&self, watch: &dyn Watch, found: Result<Vec<Split>>) {
+        let state = &mut *self.lock();
+        state.look = None;
+        state.has_looked = true;
+        match found {
+            Ok(found) => {
+                watch.add(&found);
+                let found = found.into_iter().map(SplitState::unread);
+                found.for_each(|split| self.add(state, split, watch.follows()));
+            }
+            Err(error) => state.failed = Some(error),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -304,7 +225,7 @@ impl SplitPool {
             let look = async move {
                 let found = watch.look().await;
                 if let Some(pool) = pool.upgrade() {
-                    pool.lock().take_in(&*watch, found);
+                    pool.add_found(&*watch, found);
                 }
             };
             look.boxed().shared()
@@ -334,20 +255,23 @@ impl SplitPool {
             return Ok(Taken::Nothing);
         }
         let size = self.piece_size(state.splits.len());
-        let is_behind = |split: &SharedSplit| own.is_none_or(|own| split.watermark < own);
-        let is_for_it = |split: &SharedSplit| {
-            !self.reading.in_order || split.open.is_empty() && split.reader(self.readers) == reader
+        let reader = self.reading.in_order.then_some(reader);
+        let is_behind = |key: &usize| {
+            state.splits.get(*key).is_some_and(|split| own.is_none_or(|own| split.watermark < own))
         };
-        let is_candidate = |it: &SharedSplit| it.has_more() && is_behind(it) && is_for_it(it);
-        let candidates = state.splits.iter_mut().filter(|(_, split)| is_candidate(split));
-        // Where a piece of one is being made for another subtask, the next is as good.
-        let rank = |(_, split): &(&usize, &mut SharedSplit)| {
-            let time = if self.reading.by_time { split.watermark } else { TimestampMs::MIN };
-            (split.cut.is_some(), time)
-        };
-        let next = least(candidates, rank, (false, TimestampMs::MIN));
-        let Some((&key, split)) = next else { return Ok(Taken::Nothing) };
-        state.uncut = state.uncut.max(key + 1);
+        let next = state.splits.index().next_for(reader).find(is_behind);
+        let taken =
+            next.and_then(|key| state.splits.update(key, |split| self.take_from(key, split, size)));
+        taken.unwrap_or(Ok(Taken::Nothing))
+    }
+
+    /// Takes the next piece of a split, or begins to make it.
+    fn take_from(
+        self: &Arc<Self>,
+        key: usize,
+        split: &mut SharedSplit,
+        size: PieceSize,
+    ) -> Result<Taken> {
         let Some(piece) = split.ready.take() else {
             let cut = split.cut.take().unwrap_or_else(|| self.cut(key, split, size));
             split.cut = Some(cut.clone());
@@ -364,16 +288,15 @@ impl SplitPool {
     /// Makes the next piece of a split.
     fn cut(self: &Arc<Self>, key: usize, split: &mut SharedSplit, size: PieceSize) -> Step {
         let source = Arc::clone(&self.source);
-        let rest = Split { id: split.id.clone(), position: split.rest.clone().unwrap_or_default() };
+        let rest =
+            Split { id: split.id.to_string(), position: split.rest.clone().unwrap_or_default() };
         let pieces = split.pieces.take();
         // The pool holds what is returned.
         let pool = Arc::downgrade(self);
         let cut = async move {
             let cut = next_piece(&*source, &rest, size, pieces).await;
-            if let Some(pool) = pool.upgrade()
-                && let Some(split) = pool.lock().splits.get_mut(&key)
-            {
-                split.take_in(cut, pool.watch.as_deref());
+            if let Some(pool) = pool.upgrade() {
+                pool.lock().splits.update(key, |split| split.take_in(cut, pool.watch.as_deref()));
             }
         };
         cut.boxed().shared()
@@ -381,12 +304,12 @@ impl SplitPool {
 
     /// Learns the watermark of rows that were read of a piece.
     pub(super) fn rise(&self, key: PieceKey, watermark: TimestampMs) {
-        if let Some(split) = self.lock().splits.get_mut(&key.0) {
+        self.lock().splits.update(key.0, |split| {
             split.watermark = split.watermark.max(watermark);
             if let Some(piece) = split.open.get_mut(&key.1) {
                 *piece = watermark.max(*piece);
             }
-        }
+        });
         self.tell_progress();
     }
 
@@ -404,24 +327,23 @@ impl SplitPool {
         ended
     }
 
-    /// Returns the watermark that all allows which has not been read to its end, by whichever subtask:
-    /// one that had nothing until now does not hold time back by itself. `None` where there is nothing.
-    pub(super) fn watermark(&self) -> Option<TimestampMs> {
+    /// Returns the minimum watermark of the unfinished splits, whichever subtask reads them, and the id
+    /// of that split. A subtask that has had nothing to read does not hold the watermark back.
+    pub(super) fn watermark(&self) -> Option<(TimestampMs, Arc<str>)> {
         let state = self.lock();
-        let untaken = state.splits.values().filter(|split| split.has_more());
-        let open = state.splits.values().flat_map(|split| split.open.values().copied());
-        least(untaken.map(|split| split.watermark).chain(open), |time| *time, TimestampMs::MIN)
+        let (watermark, key) = *state.splits.index().by_watermark.first()?;
+        Some((watermark, Arc::clone(&state.splits.get(key)?.id)))
     }
 
     /// Returns the highest watermark of splits that have ended, where others may be added: without
     /// one that is being read, time is as far.
-    pub(super) fn reached(&self) -> Option<TimestampMs> {
-        self.watch.as_ref().map(|_| self.lock().reached)
+    pub(super) fn reached(&self) -> Option<(TimestampMs, Option<Arc<str>>)> {
+        self.watch.as_ref().map(|_| self.lock().reached.clone())
     }
 
     /// Tells whether all has been taken and nothing is added.
     pub(super) fn has_ended(&self) -> bool {
-        self.watch.is_none() && !self.lock().splits.values().any(SharedSplit::has_more)
+        self.watch.is_none() && self.lock().splits.index().untaken_splits == 0
     }
 
     /// Tells whether all has been read and there will be more: nobody knows when.
@@ -438,7 +360,7 @@ impl SplitPool {
         }
         let mut untaken: Vec<_> = state.splits.values().flat_map(SharedSplit::states).collect();
         let unknown = self.watch.iter().flat_map(|watch| watch.splits());
-        let watermark = state.reached;
+        let watermark = state.reached.0;
         untaken.extend(unknown.map(|split| SplitState { split, watermark, finished: false }));
         if !untaken.is_empty() {
             state.epoch = epoch;
@@ -448,26 +370,8 @@ impl SplitPool {
 
     /// Returns the share of one subtask in the bytes that untaken pieces hold.
     pub(super) fn memory_bytes(&self) -> usize {
-        let state = self.lock();
-        let ready = state.splits.range(..state.uncut).filter_map(|(_, split)| split.untaken());
-        ready.map(|(_, reader)| reader.memory_bytes()).sum::<usize>() / self.readers
+        self.lock().splits.index().ready_bytes / self.readers
     }
-}
-
-/// Returns the first item of the least rank, and looks no further than one of the `lowest` that there is:
-/// thousands of files may wait.
-fn least<T, R: Ord + Copy>(
-    mut items: impl Iterator<Item = T>,
-    rank: impl Fn(&T) -> R,
-    lowest: R,
-) -> Option<T> {
-    let mut best = items.next()?;
-    while rank(&best) > lowest
-        && let Some(item) = items.next()
-    {
-        best = std::cmp::min_by_key(best, item, &rank);
-    }
-    Some(best)
 }
 
 /// Makes the next piece of a split, which begins at `rest` and has been opened where there are

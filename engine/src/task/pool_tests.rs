@@ -17,7 +17,9 @@ use crate::connector::Read;
 use crate::graph::{SourceSpec, WatermarkSpec};
 use crate::operator::testing::context;
 use crate::task::chain::Chain;
+use crate::task::indexed::VISITS;
 use crate::task::source::{SourceDriver, SourceEvent};
+use crate::task::{SplitWatermark, TaskMetrics};
 use crate::time::SimulatedClock;
 
 const BY_TIME: Reading = Reading { by_time: true, in_order: false };
@@ -110,6 +112,10 @@ impl Watch for Added {
     }
 
     fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}
+
+    fn sequence(&self, _split: &Split) -> String {
+        "all files".to_owned()
+    }
 
     fn splits(&self) -> Vec<Split> {
         Vec::new()
@@ -207,17 +213,21 @@ impl Readers {
     }
 
     fn of_pool(files: &Files, pool: &Arc<SplitPool>, readers: usize) -> Self {
-        let source = Arc::new(files.clone());
+        let shared = |reader| TaskSplits::Shared(Arc::clone(pool), reader);
+        Self::of_splits(files, (0..readers).map(shared).collect())
+    }
+
+    fn of_splits(files: &Files, splits: Vec<TaskSplits>) -> Self {
+        let (source, readers) = (Arc::new(files.clone()), splits.len());
         let memory = Arc::new(MemoryBudget::new(usize::MAX));
-        let driver = |reader| {
+        let driver = |splits| {
             let prepare = Chain::build(&[], &context(0, 1), &mut BTreeMap::new(), &memory);
             let clock = Arc::new(SimulatedClock::new(0));
-            let splits = TaskSplits::Shared(Arc::clone(pool), reader);
             let prepare = prepare.expect("no operator");
             SourceDriver::new(Arc::clone(&source) as _, clock, splits, prepare, &spec(), None)
         };
         Self {
-            drivers: (0..readers).map(driver).collect(),
+            drivers: splits.into_iter().map(driver).collect(),
             watermarks: vec![TimestampMs::MIN; readers],
             ended: vec![false; readers],
             idle: vec![false; readers],
@@ -387,4 +397,70 @@ fn a_subtask_that_waits_for_a_piece_and_has_no_time_holds_nobody_up() {
     let mut readers = Readers::of_pool(&files, &pool, 2);
     readers.run();
     assert_eq!(readers.rows.len(), 100);
+}
+
+/// Reads files whose times overlap and returns how often a split was accessed.
+fn visits(files: usize, readers: Option<usize>) -> u64 {
+    let times = |file: usize| (0..4).map(|row| (row * files + file) as TimestampMs).collect();
+    let files = Files { times: Arc::new((0..files).map(times).collect()), piece: 2, batch: 1 };
+    let splits = files.splits(1).now_or_never().expect("at once").expect("splits");
+    let splits: Vec<_> = splits.into_iter().map(SplitState::unread).collect();
+    let mut all = match readers {
+        Some(readers) => Readers::new(&files, splits, readers),
+        None => Readers::of_splits(&files, vec![TaskSplits::Own(splits)]),
+    };
+    let before = VISITS.get();
+    for turn in (0..all.drivers.len()).cycle() {
+        all.step(turn);
+        // The task asks for these sums between events.
+        assert_eq!((all.drivers[turn].memory_bytes(), all.drivers[turn].skipped_rows()), (0, 0));
+        if all.ended.iter().all(|ended| *ended) {
+            break;
+        }
+    }
+    assert_eq!(all.rows.len(), 4 * files.times.len());
+    assert!(all.rows.iter().all(|(_, time, watermark)| time > watermark));
+    VISITS.get() - before
+}
+
+#[test]
+fn ten_times_the_files_take_about_ten_times_the_work() {
+    for readers in [None, Some(1), Some(3)] {
+        let (few, many) = (visits(100, readers), visits(1000, readers));
+        assert!(few >= 400 && many <= 15 * few, "{readers:?} readers: {few} and {many}");
+    }
+}
+
+#[test]
+fn the_splits_that_advance_and_hold_the_watermark_are_named() {
+    let times = vec![vec![10, 9000, 20], vec![5, 15]];
+    let files = Files { times: Arc::new(times), piece: 1, batch: 1 };
+    let new = Split { id: NEW.to_owned(), position: String::new() };
+    let mut all = Readers::new(&files, vec![SplitState::unread(new)], 1);
+    let metrics = Arc::new(TaskMetrics::default());
+    let driver = all.drivers.remove(0).reporting_to(Arc::clone(&metrics));
+    all.drivers.push(driver);
+    let named = |split: Option<SplitWatermark>| split.map(|it| (it.split, it.watermark));
+    let mut held = Vec::new();
+    for _ in 0..200 {
+        all.step(0);
+        held.extend(named(metrics.watermark_splits().held_by));
+    }
+    assert!(held.contains(&("1".to_owned(), 14)), "{held:?}");
+    let splits = metrics.watermark_splits();
+    assert_eq!(named(splits.advanced_by), Some(("0".to_owned(), 8999)));
+    assert_eq!(splits.held_by, None, "both files have ended");
+}
+
+#[test]
+fn the_splits_of_a_sequence_are_read_in_order_by_one_subtask() {
+    let files = (0..8).map(|_| vec![0; 6]).collect();
+    let files = Files { times: Arc::new(files), piece: 2, batch: 1 };
+    let new = SplitState::unread(Split { id: NEW.to_owned(), position: String::new() });
+    let reading = Reading { by_time: false, in_order: true };
+    let pool = SplitPool::new(Arc::new(files.clone()), vec![new], 3, reading).expect("a pool");
+    let mut all = Readers::of_pool(&files, &Arc::new(pool), 3);
+    (0..3000).for_each(|turn| all.step(turn % 3));
+    let rows: Vec<_> = all.rows.iter().map(|(name, ..)| *name).collect();
+    assert!(rows.len() == 48 && rows.is_sorted(), "{rows:?}");
 }

@@ -3,20 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
-use arrow::compute::max;
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::array::RecordBatch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-use super::TaskSplits;
+use super::batch_watermark::batch_watermark;
 use super::chain::{Chain, Step};
+use super::indexed::Indexed;
 use super::pool::{SplitPool, Taken};
-use super::split::OpenSplit;
+use super::split::{OpenSplit, SplitIndex};
+use super::{SplitWatermark, TaskMetrics, TaskSplits};
 use crate::batch::Batch;
 use crate::connector::{Read, SourceRef, Split, SplitReader, SplitState};
-use crate::function::to_coarser;
 use crate::graph::WatermarkSpec;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
@@ -42,7 +41,8 @@ pub(crate) enum SourceEvent {
 pub(crate) struct SourceDriver {
     source: SourceRef,
     clock: ClockRef,
-    splits: Vec<OpenSplit>,
+    metrics: Arc<TaskMetrics>,
+    splits: Indexed<OpenSplit, SplitIndex>,
     /// The splits of which it reads pieces, and which of their readers it is.
     pool: Option<Arc<SplitPool>>,
     reader: usize,
@@ -123,6 +123,7 @@ impl SourceDriver {
         Self {
             source,
             clock,
+            metrics: Arc::default(),
             splits: splits.into_iter().map(OpenSplit::new).collect(),
             progress: pool.as_ref().map(|pool| pool.progress()),
             nothing_since: None,
@@ -147,6 +148,11 @@ impl SourceDriver {
         Self { stays_open, ..self }
     }
 
+    /// Publishes the splits that determine the watermark in these metrics.
+    pub(crate) fn reporting_to(self, metrics: Arc<TaskMetrics>) -> Self {
+        Self { metrics, ..self }
+    }
+
     /// Returns what comes next. Dropping the future before it is done loses nothing: a read that
     /// is under way is kept and gone on with.
     ///
@@ -157,7 +163,8 @@ impl SourceDriver {
             && let Some((Some(index), _)) = &self.reading
         {
             // The read may have become ready in the meantime, or would have with more polls.
-            self.splits[*index].forget(self.clock.instant().since(since));
+            let unasked = self.clock.instant().since(since);
+            self.splits.update(*index, |split| split.forget(unasked));
         }
         Asked(self).0.go_on().await
     }
@@ -165,9 +172,14 @@ impl SourceDriver {
     async fn go_on(&mut self) -> Result<SourceEvent> {
         loop {
             let now = self.clock.instant();
-            self.splits.iter_mut().for_each(|split| split.finish_if_due(now));
+            while let Some(&(due, index)) = self.splits.index().waiting.first()
+                && due <= now
+            {
+                self.splits.update(index, OpenSplit::wake);
+            }
             self.ask(now)?;
-            if self.splits.iter().all(|split| split.state.finished) && self.has_ended() {
+            if self.splits.index().by_watermark.is_empty() && self.has_ended() {
+                self.metrics.lock_watermark_splits().held_by = None;
                 return Ok(SourceEvent::Ended);
             }
             let mut waited = self.wait_until(None).await;
@@ -194,36 +206,33 @@ impl SourceDriver {
         let is_without =
             self.splits.is_empty() && self.pool.as_ref().is_some_and(|it| it.is_idle());
         self.nothing_since = is_without.then(|| self.nothing_since.unwrap_or(now));
-        let own = self.choose(now);
-        let index = match self.take_piece(own, now)? {
+        let own = self.choose();
+        let index = match self.take_piece(own)? {
             Taken::Nothing => own,
-            Taken::Piece(piece) => {
-                self.splits.push(OpenSplit::of_piece(piece));
-                Some(self.splits.len() - 1)
-            }
+            Taken::Piece(piece) => Some(self.splits.push(OpenSplit::of_piece(piece))),
             Taken::Cut(cut) => {
                 self.reading = Some((None, cut.map(|()| Ok(Found::Piece)).boxed()));
                 None
             }
         };
-        if let Some(index) = index {
-            let split = &mut self.splits[index];
+        let begin = |split: &mut OpenSplit| {
             split.ask(now);
-            let (source, state) = (Arc::clone(&self.source), split.state.split.clone());
-            let reader = split.reader.take();
-            self.reading = Some((Some(index), read(source, state, reader).boxed()));
+            read(Arc::clone(&self.source), split.state.split.clone(), split.reader.take()).boxed()
+        };
+        if let Some(read) = index.and_then(|index| self.splits.update(index, begin)) {
+            self.reading = Some((index, read));
         }
         Ok(())
     }
 
     /// Takes a piece of a shared split where that comes before the subtask's own split `own`.
-    fn take_piece(&self, own: Option<usize>, now: Instant) -> Result<Taken> {
+    fn take_piece(&self, own: Option<usize>) -> Result<Taken> {
         let Some(pool) = &self.pool else { return Ok(Taken::Nothing) };
-        let open = self.splits.iter().filter(|split| split.is_ready(now)).count();
-        if open >= pool.pieces_max() {
+        if self.splits.index().ready_by_time.len() >= pool.pieces_max() {
             return Ok(Taken::Nothing);
         }
-        pool.take(self.reader, self.epoch, own.map(|index| self.splits[index].state.watermark))
+        let own = own.and_then(|index| self.splits.get(index));
+        pool.take(self.reader, self.epoch, own.map(|split| split.state.watermark))
     }
 
     /// Tells whether nothing is left of shared splits.
@@ -275,21 +284,28 @@ impl SourceDriver {
 
     /// Returns when something follows from the time alone: a split may be read or becomes idle.
     fn next_look(&self, now: Instant) -> Instant {
-        let open = || self.splits.iter().filter(|split| !split.state.finished);
-        let ready = open().map(OpenSplit::not_before).filter(|_| self.reading.is_none());
-        let idle = (0..self.splits.len()).filter_map(|index| self.idle_at(index, now));
+        let waiting = &self.splits.index().waiting;
+        let reading = self.reading.as_ref().map(|(index, _)| *index);
+        let ready = waiting.first().map(|(due, _)| *due).filter(|_| reading.is_none());
+        // A split that is neither waiting nor being read cannot become idle.
+        let silent = waiting.iter().map(|(_, index)| *index).chain(reading.flatten());
+        let silent = self.idle_timeout.map(|_| silent).into_iter().flatten();
+        let idle = silent.filter_map(|index| self.idle_at(index, now));
         let idle = idle.chain(self.without_until()).filter(|due| *due > now);
-        ready.chain(idle).min().unwrap_or(Instant::MAX)
+        idle.chain(ready).min().unwrap_or(Instant::MAX)
     }
 
     fn take(&mut self, index: Option<usize>, found: Found) -> Result<Option<SourceEvent>> {
         let (Some(index), Found::Read(reader, read)) = (index, found) else { return Ok(None) };
-        let split = &mut self.splits[index];
-        split.reader_bytes = reader.memory_bytes();
-        split.reader = Some(reader);
+        self.splits.update(index, |split| {
+            split.reader_bytes = reader.memory_bytes();
+            split.reader = Some(reader);
+        });
         match read {
             Read::Rows(rows) => return self.take_rows(index, rows).map(Some),
-            Read::NotBefore(time) => split.found_none_before(time),
+            Read::NotBefore(time) => {
+                self.splits.update(index, |split| split.found_none_before(time));
+            }
             Read::End => {
                 let skipped = self.skipped_rows();
                 self.end(index);
@@ -306,22 +322,20 @@ impl SourceDriver {
     /// Ends a split whose reader has, or lets it stay open for a while. A piece is forgotten, but
     /// that with which its split ends stands for the whole.
     fn end(&mut self, index: usize) {
-        let split = &mut self.splits[index];
-        let mut stays_open = self.stays_open;
-        if let (Some(pool), Some(key)) = (&self.pool, split.piece_of.take()) {
-            let ended = pool.end_piece(key);
-            split.state.watermark = ended.unwrap_or(split.state.watermark);
-            stays_open = stays_open.filter(|_| ended.is_some());
-            if stays_open.is_none() {
-                split.finish();
-                self.skipped_rows += split.skipped_rows;
-                self.splits.swap_remove(index);
-                return;
+        let now = self.clock.instant();
+        let end = |split: &mut OpenSplit| {
+            let piece = self.pool.as_ref().zip(split.piece_of.take());
+            let ended = piece.map(|(pool, key)| pool.end_piece(key));
+            split.state.watermark = ended.flatten().unwrap_or(split.state.watermark);
+            let stays_open = self.stays_open.filter(|_| ended != Some(None));
+            match stays_open {
+                Some(stays_open) => split.finish_after(stays_open, now),
+                None => split.finish(),
             }
-        }
-        match stays_open {
-            Some(stays_open) => split.finish_after(stays_open, self.clock.instant()),
-            None => split.finish(),
+            piece.is_some() && stays_open.is_none()
+        };
+        if self.splits.update(index, end) == Some(true) {
+            self.skipped_rows += self.splits.remove(index).map_or(0, |piece| piece.skipped_rows);
         }
     }
 
@@ -337,23 +351,42 @@ impl SourceDriver {
     /// the least over those that have not ended and are not idle.
     pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
         self.watermark.as_ref()?;
+        let held = self.lowest_split();
+        let (watermark, id) = match &held {
+            Some((watermark, id)) => (*watermark, Some(id.clone())),
+            None => self
+                .pool
+                .as_ref()
+                .and_then(|pool| pool.reached())
+                .unwrap_or((TimestampMs::MIN, None)),
+        };
+        let named = |(watermark, id): (TimestampMs, Arc<str>)| SplitWatermark {
+            split: self.source.split_name(&id),
+            watermark,
+        };
+        let mut splits = self.metrics.lock_watermark_splits();
+        splits.held_by = held.map(named);
+        if Watermark(watermark) <= self.emitted_watermark {
+            return None;
+        }
+        splits.advanced_by = id.map(|id| named((watermark, id)));
+        self.emitted_watermark = Watermark(watermark);
+        Some(self.emitted_watermark)
+    }
+
+    /// Returns the watermark and the id of the split that holds the watermark back.
+    fn lowest_split(&self) -> Option<(TimestampMs, Arc<str>)> {
         let now = self.clock.instant();
-        let holds =
-            |index: &usize| !self.splits[*index].state.finished && !self.is_idle(*index, now);
-        let watermarks =
-            (0..self.splits.len()).filter(holds).map(|index| self.splits[index].state.watermark);
-        let untaken = self.pool.as_ref().and_then(|pool| pool.watermark());
-        let watermark = watermarks.chain(untaken).min();
-        let watermark = watermark.or_else(|| self.pool.as_ref()?.reached()).map(Watermark)?;
-        (watermark > self.emitted_watermark).then(|| {
-            self.emitted_watermark = watermark;
-            watermark
-        })
+        let mut open = self.splits.index().by_watermark.iter();
+        let own = open.find(|(_, index)| !self.is_idle(*index, now));
+        let own = own.and_then(|(_, index)| self.splits.get(*index));
+        let own = own.map(|split| (split.state.watermark, split.state.split.id.as_str().into()));
+        own.into_iter().chain(self.pool.as_ref().and_then(|pool| pool.watermark())).min()
     }
 
     /// Tells whether no split holds the watermark back, though some have not ended.
     fn is_all_idle(&self, now: Instant) -> bool {
-        let mut open = (0..self.splits.len()).filter(|index| !self.splits[*index].state.finished);
+        let mut open = self.splits.index().by_watermark.iter().map(|(_, index)| *index);
         match &self.pool {
             Some(pool) if pool.is_idle() => {
                 self.without_until().is_some_and(|since| since <= now)
@@ -378,7 +411,7 @@ impl SourceDriver {
         let is_being_read = matches!(&self.reading, Some((reading, _)) if *reading == Some(index));
         // What is only slow to be read is there.
         let is_being_read = is_being_read && self.source.waits();
-        let split = Some(&self.splits[index]).filter(|split| !split.state.finished);
+        let split = self.splits.get(index).filter(|split| !split.state.finished);
         split?.idle_at(self.idle_timeout?, is_being_read, now)
     }
 
@@ -387,82 +420,61 @@ impl SourceDriver {
     pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
         self.epoch = epoch;
         let untaken = self.pool.as_ref().map(|pool| pool.pass(epoch));
-        let own = self.splits.iter().map(|split| split.state.clone());
+        let own = self.splits.values().map(|split| split.state.clone());
         own.chain(untaken.into_iter().flatten()).collect()
     }
 
     /// Returns an estimate of the bytes that open readers hold.
     pub(crate) fn memory_bytes(&self) -> usize {
         let untaken = self.pool.as_ref().map_or(0, |pool| pool.memory_bytes());
-        self.splits.iter().map(|split| split.reader_bytes).sum::<usize>() + untaken
+        self.splits.index().reader_bytes + untaken
     }
 
     /// Returns the number of malformed rows that were skipped.
     pub(crate) fn skipped_rows(&self) -> u64 {
-        self.splits.iter().map(|split| split.skipped_rows).sum::<u64>() + self.skipped_rows
+        self.splits.index().skipped_rows + self.skipped_rows
     }
 
-    fn choose(&self, now: Instant) -> Option<usize> {
-        let candidates = self.splits.iter().enumerate().filter(|(_, split)| split.is_ready(now));
+    fn choose(&self) -> Option<usize> {
+        let splits = self.splits.index();
         if self.watermark.is_some() {
-            candidates.min_by_key(|(_, split)| split.state.watermark).map(|(index, _)| index)
+            splits.ready_by_watermark.first().map(|(_, index)| *index)
         } else {
             // Without a watermark one after the other, so that few files are open at a time;
             // paced splits take turns by their own deadlines.
-            candidates
-                .min_by_key(|(index, split)| (split.not_before(), *index))
-                .map(|(index, _)| index)
+            splits.ready_by_time.first().map(|(_, index)| *index)
         }
     }
 
     fn take_rows(&mut self, index: usize, rows: RecordBatch) -> Result<SourceEvent> {
-        let now = self.clock.now_ms();
+        let (now, count) = (self.clock.now_ms(), rows.num_rows() as u64);
         self.said_idle = false;
-        let split = &mut self.splits[index];
-        split.note_position();
-        split.found_rows();
-        split.rows += rows.num_rows() as u64;
-        let reached_limit = self.limit.is_some_and(|limit| split.rows >= limit);
         let batch = self.prepare.run(Step::Rows(0, Batch::insert(rows)), now)?.pop();
-        let split = &mut self.splits[index];
-        if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
-            split.state.watermark = split.state.watermark.max(known);
-        } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
-            let watermark = batch_watermark(spec, batch.rows())?;
-            split.state.watermark = split.state.watermark.max(watermark);
-            if let (Some(pool), Some(key)) = (&self.pool, split.piece_of) {
-                pool.rise(key, watermark);
+        let advance = |split: &mut OpenSplit| {
+            split.note_position();
+            split.found_rows();
+            split.rows += count;
+            if let Some(known) = split.reader.as_ref().and_then(|reader| reader.watermark()) {
+                split.state.watermark = split.state.watermark.max(known);
+            } else if let (Some(spec), Some(batch)) = (&self.watermark, &batch) {
+                let watermark = batch_watermark(spec, batch.rows())?;
+                split.state.watermark = split.state.watermark.max(watermark);
+                if let (Some(pool), Some(key)) = (&self.pool, split.piece_of) {
+                    pool.rise(key, watermark);
+                }
             }
-        }
-        if reached_limit {
-            split.finish();
-        }
+            if self.limit.is_some_and(|limit| split.rows >= limit) {
+                split.finish();
+            }
+            Ok::<_, Error>(())
+        };
+        self.splits.update(index, advance).transpose()?;
         let watermark = self.risen_watermark();
         Ok(match batch {
             Some(batch) => SourceEvent::Rows(batch, watermark),
             None => SourceEvent::NoRows { watermark, idle: false },
         })
     }
-}
-
-/// Returns the greatest value of the watermark's expression over `rows`, less one millisecond.
-fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Result<TimestampMs> {
-    let failed = |error| Error::compute("compute a watermark", error);
-    let values = spec.expr.evaluate(rows).map_err(failed)?;
-    let values = values.into_array(rows.num_rows()).map_err(failed)?;
-    let greatest = if *values.data_type() == DataType::Timestamp(TimeUnit::Millisecond, None) {
-        max_ms(values.as_ref())
-    } else {
-        // Down, also before 1970: a watermark is never beyond the rows that it comes from.
-        let coarser = to_coarser(&values, &DataType::Timestamp(TimeUnit::Millisecond, None))
-            .map_err(|error| Error::compute("compute a watermark", error))?;
-        max_ms(coarser.as_ref())
-    };
-    Ok(greatest.map_or(TimestampMs::MIN, |value| value.saturating_sub(1)))
-}
-
-fn max_ms(values: &dyn Array) -> Option<TimestampMs> {
-    values.as_any().downcast_ref::<TimestampMillisecondArray>().and_then(max)
 }
 
 impl SplitState {

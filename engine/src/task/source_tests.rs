@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use arrow::array::TimestampMicrosecondArray;
-use arrow::datatypes::{Field, Schema};
+use arrow::array::{TimestampMicrosecondArray, TimestampMillisecondArray};
+use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use async_trait::async_trait;
 use datafusion::physical_expr::expressions::col;
 use futures::FutureExt;

@@ -1,10 +1,12 @@
 //! A split of a source: how far it has been read, and how long it has had nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::indexed::Index;
 use super::pool::{PieceKey, SharedPiece};
 use crate::connector::{SplitReader, SplitState};
-use crate::time::Instant;
+use crate::time::{Instant, TimestampMs};
 
 /// A split with its reader, once it has been opened.
 ///
@@ -22,8 +24,10 @@ pub(crate) struct OpenSplit {
     pub(crate) reader_bytes: usize,
     /// The reader has nothing before this time.
     not_before: Instant,
-    /// When it ends, where its reader has but the split stays open.
-    ends_at: Option<Instant>,
+    /// Whether that time was still ahead when the clock was last read.
+    is_waiting: bool,
+    /// Whether its reader has ended and it only stays open until that time.
+    is_ending: bool,
     /// Since when the reader has found nothing, less the time in which it was not asked; `None`
     /// where it found rows when it was last asked.
     silent_since: Option<Instant>,
@@ -40,7 +44,8 @@ impl OpenSplit {
             skipped_rows: 0,
             reader_bytes: 0,
             not_before,
-            ends_at: None,
+            is_waiting: false,
+            is_ending: false,
             silent_since: None,
         }
     }
@@ -49,16 +54,6 @@ impl OpenSplit {
     pub(crate) fn of_piece(piece: SharedPiece) -> Self {
         let SharedPiece { key, state, reader } = piece;
         Self { piece_of: Some(key), reader: Some(reader), ..Self::new(state) }
-    }
-
-    /// Returns when it may be read.
-    pub(crate) fn not_before(&self) -> Instant {
-        self.not_before
-    }
-
-    /// Tells whether it may be read now.
-    pub(crate) fn is_ready(&self, now: Instant) -> bool {
-        !self.state.finished && self.not_before <= now
     }
 
     /// Notes that the reader is asked for rows from now on.
@@ -80,6 +75,7 @@ impl OpenSplit {
     /// Notes that the reader has nothing before a time.
     pub(crate) fn found_none_before(&mut self, time: Instant) {
         self.not_before = time;
+        self.is_waiting = true;
     }
 
     /// Notes where the reader is.
@@ -101,15 +97,16 @@ impl OpenSplit {
     /// Lets it end some time later, without a row in the meantime.
     pub(crate) fn finish_after(&mut self, stays_open: Duration, now: Instant) {
         self.note_position();
-        self.not_before = now + stays_open;
-        self.ends_at = Some(self.not_before);
+        self.found_none_before(now + stays_open);
+        self.is_ending = true;
     }
 
-    /// Ends it where it has stayed open for as long as it is to.
-    pub(crate) fn finish_if_due(&mut self, now: Instant) {
-        if self.ends_at.is_some_and(|ends_at| ends_at <= now) {
+    /// Ends the wait once its time has come: the split is readable again, or it finishes if it was
+    /// only staying open.
+    pub(crate) fn wake(&mut self) {
+        self.is_waiting = false;
+        if std::mem::take(&mut self.is_ending) {
             self.finish();
-            self.ends_at = None;
         }
     }
 
@@ -123,5 +120,45 @@ impl OpenSplit {
     ) -> Option<Instant> {
         let is_known = is_being_read || self.not_before > now;
         self.silent_since.filter(|_| is_known).map(|since| since + timeout)
+    }
+}
+
+/// The orders in which a source task needs its unfinished splits, and sums over all splits.
+#[derive(Default)]
+pub(super) struct SplitIndex {
+    pub(super) by_watermark: BTreeSet<(TimestampMs, usize)>,
+    /// Splits that can be read now.
+    pub(super) ready_by_watermark: BTreeSet<(TimestampMs, usize)>,
+    /// The same splits, by the time since which they can be read.
+    pub(super) ready_by_time: BTreeSet<(Instant, usize)>,
+    /// The other splits, by the time until which they wait.
+    pub(super) waiting: BTreeSet<(Instant, usize)>,
+    pub(super) reader_bytes: usize,
+    pub(super) skipped_rows: u64,
+}
+
+impl Index<OpenSplit> for SplitIndex {
+    fn insert(&mut self, key: usize, split: &OpenSplit) {
+        self.reader_bytes += split.reader_bytes;
+        self.skipped_rows += split.skipped_rows;
+        if split.state.finished {
+            return;
+        }
+        self.by_watermark.insert((split.state.watermark, key));
+        if split.is_waiting {
+            self.waiting.insert((split.not_before, key));
+        } else {
+            self.ready_by_watermark.insert((split.state.watermark, key));
+            self.ready_by_time.insert((split.not_before, key));
+        }
+    }
+
+    fn remove(&mut self, key: usize, split: &OpenSplit) {
+        self.reader_bytes -= split.reader_bytes;
+        self.skipped_rows -= split.skipped_rows;
+        self.by_watermark.remove(&(split.state.watermark, key));
+        self.ready_by_watermark.remove(&(split.state.watermark, key));
+        self.ready_by_time.remove(&(split.not_before, key));
+        self.waiting.remove(&(split.not_before, key));
     }
 }
