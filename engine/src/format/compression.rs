@@ -6,6 +6,9 @@ use zstd::stream::raw::Operation;
 
 use crate::{Error, Result};
 
+/// The content after which one step of decompression ends. A few bytes of a file can stand for gigabytes.
+const STEP_BYTES: usize = 1 << 20;
+
 /// How a file is compressed as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
@@ -58,12 +61,18 @@ impl Decompressor {
         })
     }
 
-    /// Returns the content of the next block of the file; the file's content may come later.
-    pub(crate) fn push(&mut self, block: &[u8]) -> std::io::Result<Vec<u8>> {
+    /// Decompresses the beginning of `block` and removes it from there. Returns about a megabyte at
+    /// most; the content of the removed bytes may also come later.
+    pub(crate) fn push(&mut self, block: &mut &[u8]) -> std::io::Result<Vec<u8>> {
         match self {
-            Self::None => Ok(block.to_vec()),
+            Self::None => Ok(std::mem::take(block).to_vec()),
             Self::Gzip(decoder) => {
-                decoder.write_all(block)?;
+                while !block.is_empty() && decoder.get_ref().len() < STEP_BYTES {
+                    match decoder.write(block)? {
+                        0 => return Err(ErrorKind::WriteZero.into()),
+                        taken => *block = &block[taken..],
+                    }
+                }
                 decoder.flush()?;
                 Ok(std::mem::take(decoder.get_mut()))
             }
@@ -104,11 +113,12 @@ impl ZstdDecompressor {
         Ok(Self { decoder, space: vec![0; 128 << 10], within_frame: false })
     }
 
-    fn push(&mut self, mut block: &[u8]) -> std::io::Result<Vec<u8>> {
+    fn push(&mut self, block: &mut &[u8]) -> std::io::Result<Vec<u8>> {
         let mut content = Vec::new();
         loop {
-            let status = self.decoder.run_on_buffers(block, &mut self.space)?;
-            block = &block[status.bytes_read..];
+            let status = self.decoder.run_on_buffers(block, &mut self.space);
+            let status = status.map_err(|error| invalid_zstd(&error))?;
+            *block = &block[status.bytes_read..];
             content.extend_from_slice(&self.space[..status.bytes_written]);
             if status.bytes_read > 0 || status.bytes_written > 0 {
                 self.within_frame = status.remaining > 0;
@@ -120,8 +130,23 @@ impl ZstdDecompressor {
             if status.remaining == 0 {
                 self.decoder.reinit()?;
             }
+            if content.len() >= STEP_BYTES && !block.is_empty() {
+                return Ok(content);
+            }
         }
     }
+}
+
+/// Marks an error of the decoder as one in the data, so that the job does not try again.
+fn invalid_zstd(error: &std::io::Error) -> std::io::Error {
+    let mut reason = error.to_string();
+    // The crate has no error codes. The limit is the library's default.
+    if reason.contains("too much memory") {
+        reason = "its zstd window is larger than the limit of 128 MiB: compress it with --long=27 \
+                  or less"
+            .into();
+    }
+    std::io::Error::new(ErrorKind::InvalidData, reason)
 }
 
 /// Compresses the content of a file that is being written.
@@ -231,8 +256,12 @@ mod tests {
     fn decompress(compression: Compression, file: &[u8], block: usize) -> std::io::Result<Vec<u8>> {
         let mut decompressor = Decompressor::new(compression).unwrap();
         let mut content = Vec::new();
-        for block in file.chunks(block) {
-            content.extend(decompressor.push(block)?);
+        for mut block in file.chunks(block) {
+            while !block.is_empty() {
+                let step = decompressor.push(&mut block)?;
+                assert!(compression == Compression::None || step.len() < 2 * STEP_BYTES);
+                content.extend(step);
+            }
         }
         content.extend(decompressor.finish()?);
         Ok(content)
@@ -269,5 +298,24 @@ mod tests {
             let cut = &file[..file.len() - 5];
             assert!(decompress(kind, cut, 4096).is_err(), "{kind:?}");
         }
+    }
+
+    #[test]
+    fn a_small_file_with_much_content_comes_in_small_steps() {
+        let content = vec![b'x'; 8 * STEP_BYTES];
+        for kind in [Compression::Gzip, Compression::Zstd] {
+            let file = compress(kind, &content).repeat(2);
+            let found = decompress(kind, &file, usize::MAX).unwrap();
+            assert!(found == content.repeat(2), "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn a_zstd_window_past_the_limit_is_refused() {
+        // The header of a frame with a window of 2 GiB, and an empty last block.
+        let file = b"\x28\xb5\x2f\xfd\x00\xa8\x01\x00\x00";
+        let error = decompress(Compression::Zstd, file, 100).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::InvalidData);
+        assert!(error.to_string().contains("limit of 128 MiB"), "{error}");
     }
 }

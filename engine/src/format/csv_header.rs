@@ -1,7 +1,9 @@
 //! The first line of CSV files: whether it names the columns, and what may be wrong with it.
 
+use std::collections::BTreeSet;
+
 use super::csv_records::Records;
-use super::{CsvStyle, after_mark};
+use super::{CsvStyle, Excess, RECORD_BYTES_MAX, after_mark};
 
 /// The first record of a file and what it takes up.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +18,8 @@ pub(crate) struct FirstRecord {
     pub(crate) line: u64,
     /// The line on which the next record begins.
     pub(crate) next_line: u64,
+    /// The limit that it passes. It has no fields then.
+    pub(crate) excess: Option<Excess>,
 }
 
 /// Reads the first record from the beginning of a file, or returns `None` where `content` holds
@@ -24,29 +28,33 @@ pub(crate) fn first_record(content: &[u8], ended: bool, style: &CsvStyle) -> Opt
     let begin = after_mark(content, ended)?;
     let mut records = Records::new(style);
     let mut end = begin + records.push(&content[begin..], 1);
+    let is_unfinished = !records.is_outside() && content.len() > RECORD_BYTES_MAX;
+    let excess = records.excess.or(is_unfinished.then_some(Excess::CsvBytes));
     // A line feed may still belong to a carriage return.
-    if !ended && (records.count() == 0 || records.after_return) {
+    if !ended && excess.is_none() && (records.count() == 0 || records.after_return) {
         return None;
     }
     if records.count() == 0 {
         records.finish();
         end = content.len();
     }
-    let fields = 0..records.fields.len();
+    let fields = 0..if excess.is_some() { 0 } else { records.fields.len() };
     Some(FirstRecord {
         fields: fields.map(|field| records.lossy(field).trim().to_owned()).collect(),
         begin: begin as u64,
         end: end as u64,
         line: records.lines.first().copied().unwrap_or(1),
         next_line: records.line,
+        excess,
     })
 }
 
 /// Returns the names that the fields of a first line would give. One in other capitals names a column that no other does.
 pub(crate) fn names(fields: &[String], columns: &[String]) -> Vec<String> {
+    let exact: BTreeSet<_> = fields.iter().collect();
     let name = |field: &String| {
         let is_meant =
-            |column: &&String| column.eq_ignore_ascii_case(field) && !fields.contains(column);
+            |column: &&String| column.eq_ignore_ascii_case(field) && !exact.contains(column);
         let meant = columns.iter().find(is_meant).filter(|_| !columns.contains(field));
         meant.unwrap_or(field).clone()
     };

@@ -11,7 +11,7 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use super::csv_records::Records;
 use super::field::{check_type, parse_column, type_name};
-use super::{CsvStyle, Decoded, Malformed, RowDecoder};
+use super::{CsvStyle, Decoded, Malformed, RowDecoder, shortened};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::{Error, Result};
 
@@ -40,7 +40,7 @@ impl CsvDecoder {
             check_type("csv", field)?;
             let mut places = (0..names.len()).filter(|place| names[*place] == *field.name());
             let place = places.next().ok_or_else(|| {
-                let names = names.join(", ");
+                let names = shortened(&names.join(", "));
                 Error::Invalid(format!("there is no column '{}' among {names}", field.name()))
             })?;
             if places.next().is_some() {
@@ -85,6 +85,7 @@ impl CsvDecoder {
         let (records, place) = (&self.records, self.places[column]);
         let field = self.schema.field(column);
         let mut misfit = |row: usize, reason: String| {
+            let reason = shortened(&reason);
             misfits.push((row, format!("field {} '{}': {reason}", place + 1, field.name())));
         };
         // A number in quotes is a number, and nothing in quotes is none.
@@ -177,6 +178,15 @@ impl RowDecoder for CsvDecoder {
 
     fn line(&self) -> u64 {
         self.records.line
+    }
+
+    fn is_inside_record(&self) -> bool {
+        !self.records.is_outside()
+    }
+
+    fn oversized(&self) -> Option<Malformed> {
+        let excess = self.records.excess.filter(|_| self.is_inside_record())?;
+        Some(Malformed { line: *self.records.lines.last()?, reason: excess.to_string() })
     }
 
     fn memory_bytes(&self) -> usize {
@@ -333,5 +343,20 @@ mod tests {
         let error = CsvDecoder::new(STYLE, &twice, &schema("a INT"), 1).err().unwrap();
         assert_eq!(error.to_string(), "the header names column 'a' twice");
         assert!(CsvDecoder::new(STYLE, &twice, &schema("b INT"), 1).is_ok());
+    }
+
+    #[test]
+    fn empty_fields_count_towards_the_limits_of_a_record_and_of_a_batch() {
+        let decoder = |width: usize| {
+            let names: Vec<_> = (0..width).map(|column| format!("c{column}")).collect();
+            CsvDecoder::new(STYLE, &names, &schema("c0 INT"), 1).unwrap()
+        };
+        let content = format!("1,\n{}\n3,\n", ",".repeat(1_000_000));
+        let (rows, malformed) = decode_all(decoder(2), content.as_bytes(), 1 << 16);
+        assert_eq!(rows, ["1", "3"]);
+        assert!(malformed[0].starts_with("2: the record has more than the limit"), "{malformed:?}");
+        let content = (",".repeat(9999) + "\n").repeat(300);
+        let mut wide = decoder(10_000);
+        assert!(wide.push(content.as_bytes()) < content.len() && wide.is_full());
     }
 }

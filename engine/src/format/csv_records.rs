@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use super::CsvStyle;
+use super::limits::{Excess, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
 
-/// A longer record is malformed, and not kept while it is read: a quote that is not closed makes
-/// one of all that follows.
-pub(crate) const RECORD_BYTES_MAX: usize = 16 << 20;
+/// What a field adds to the size of a batch besides its text, so that empty fields fill it too.
+const FIELD_BYTES: usize = 4;
 
 /// Records cut into fields, one after the other in one buffer.
 ///
@@ -33,6 +33,8 @@ pub(super) struct Records {
     quoted: bool,
     /// What is wrong with the record that was read last.
     pub(super) flaw: Option<String>,
+    /// The limit that this record has passed. Such a record is not kept while it is read.
+    pub(super) excess: Option<Excess>,
     /// Whether a carriage return has ended a line, to which a line feed may still belong.
     pub(super) after_return: bool,
     pub(super) line: u64,
@@ -90,6 +92,7 @@ impl Records {
             record: (0, 0),
             quoted: false,
             flaw: None,
+            excess: None,
             after_return: false,
             line: 1,
         }
@@ -100,14 +103,15 @@ impl Records {
     }
 
     /// Tells whether it stands between two records.
-    #[cfg(test)]
     pub(super) fn is_outside(&self) -> bool {
         self.state == State::Outside
     }
 
     /// Returns the size of the complete records, in bytes.
     pub(super) fn complete_bytes(&self) -> usize {
-        if self.state == State::Outside { self.data.len() } else { self.record.1 }
+        let (fields, bytes) =
+            if self.is_outside() { (self.fields.len(), self.data.len()) } else { self.record };
+        bytes + fields * FIELD_BYTES
     }
 
     /// Takes input until there are `limit` records and returns how much of it.
@@ -143,7 +147,7 @@ impl Records {
     fn read(&mut self, input: &[u8]) -> usize {
         if self.state == State::Outside {
             self.lines.push(self.line);
-            self.flaw = None;
+            (self.flaw, self.excess) = (None, None);
             self.record = (self.fields.len(), self.data.len());
             self.state = State::Begin;
         }
@@ -224,14 +228,17 @@ impl Records {
 
     fn keep(&mut self, bytes: &[u8]) {
         self.data.extend_from_slice(bytes);
-        let (field, begin) = self.record;
-        if self.data.len() - begin > RECORD_BYTES_MAX {
-            self.fields.truncate(field);
-            self.data.truncate(begin);
-            let megabytes = RECORD_BYTES_MAX >> 20;
-            self.flaw =
-                Some(format!("it is longer than {megabytes} MiB: a quote may not be closed"));
+        if self.data.len() - self.record.1 > RECORD_BYTES_MAX {
+            self.discard(Excess::CsvBytes);
         }
+    }
+
+    /// Drops what has been read of a record that has passed a limit.
+    #[cold]
+    fn discard(&mut self, excess: Excess) {
+        self.fields.truncate(self.record.0);
+        self.data.truncate(self.record.1);
+        self.flaw = Some(self.excess.get_or_insert(excess).to_string());
     }
 
     /// Notes what is wrong with the field that is being read, unless something was before it.
@@ -242,6 +249,9 @@ impl Records {
 
     /// Ends a field, and its record where a line ends.
     fn end_field(&mut self, byte: u8) {
+        if self.fields.len() - self.record.0 == RECORD_FIELDS_MAX {
+            self.discard(Excess::CsvFields);
+        }
         let quoted = std::mem::take(&mut self.quoted);
         self.fields.push(FieldPlace { end: self.data.len(), quoted });
         self.state = State::Begin;

@@ -10,9 +10,11 @@ use arrow::array::{
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::json::ReaderBuilder;
+use arrow::json::reader::Decoder;
 
 use super::field::{parse_column, type_name};
 use super::json_values::bytes_of;
+use super::limits::{Excess, JSON_LINE_BYTES_MAX, is_nested_too_deeply, shortened};
 use super::{Decoded, Malformed, RowDecoder, json_flat};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::map_entries::{has_maps, last_entries};
@@ -33,6 +35,10 @@ pub(crate) struct JsonDecoder {
     /// Where each complete line ends, and its number.
     ends: Vec<(usize, u64)>,
     line: u64,
+    /// Whether the current line has passed the limit, so that the rest of it is dropped.
+    is_oversized: bool,
+    /// The complete lines that were dropped for their length.
+    dropped: Vec<Malformed>,
 }
 
 impl JsonDecoder {
@@ -50,12 +56,33 @@ impl JsonDecoder {
             lines: Vec::new(),
             ends: Vec::new(),
             line,
+            is_oversized: false,
+            dropped: Vec::new(),
+        }
+    }
+
+    /// Returns the size of the complete lines, which is where the current line begins.
+    fn complete_bytes(&self) -> usize {
+        self.ends.last().map_or(0, |(end, _)| *end)
+    }
+
+    /// Adds text to the current line, unless that passes the limit.
+    fn extend_line(&mut self, text: &[u8]) {
+        let begin = self.complete_bytes();
+        let added = text.strip_suffix(b"\n").unwrap_or(text).len();
+        self.is_oversized |= self.lines.len() - begin + added > JSON_LINE_BYTES_MAX;
+        if self.is_oversized {
+            self.lines.truncate(begin);
+        } else {
+            self.lines.extend_from_slice(text);
         }
     }
 
     /// Ends the line that is being read; a blank one is no row.
     fn end_line(&mut self) {
-        let begin = self.ends.last().map_or(0, |(end, _)| *end);
+        self.dropped.extend(self.oversized());
+        self.is_oversized = false;
+        let begin = self.complete_bytes();
         if self.lines[begin..].iter().all(u8::is_ascii_whitespace) {
             self.lines.truncate(begin);
         } else {
@@ -68,7 +95,7 @@ impl JsonDecoder {
             .with_batch_size(count.max(1))
             .with_coerce_primitive(true)
             .build_decoder()?;
-        let taken = decoder.decode(lines)?;
+        let taken = tokenize(&mut decoder, lines)?;
         let rows = match decoder.flush()? {
             Some(rows) => rows,
             None => RecordBatch::new_empty(Arc::clone(&self.decoded)),
@@ -128,6 +155,28 @@ impl JsonDecoder {
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), Vec::new(), &options)
             .map_err(failed)
     }
+}
+
+/// Feeds lines to Arrow's decoder and returns how many bytes it has taken. They are fed one by one, so
+/// that no value spans lines and passes the limit on nesting that way.
+fn tokenize(decoder: &mut Decoder, lines: &[u8]) -> Result<usize, ArrowError> {
+    let (mut taken, mut count) = (0, 0);
+    while taken < lines.len() {
+        if decoder.has_partial_record() || decoder.len() != count {
+            return Err(ArrowError::JsonError("a line is not one object".to_owned()));
+        }
+        let rest = &lines[taken..];
+        let line = memchr::memchr(b'\n', rest).map_or(rest, |end| &rest[..=end]);
+        if is_nested_too_deeply(line) {
+            return Err(ArrowError::JsonError(Excess::JsonDepth.to_string()));
+        }
+        let decoded = decoder.decode(line)?;
+        (taken, count) = (taken + decoded, count + 1);
+        if decoded < line.len() {
+            break;
+        }
+    }
+    Ok(taken)
 }
 
 /// Tells whether a column is, or contains, numbers that are decoded as text.
@@ -234,8 +283,8 @@ fn without_points(texts: &StringViewArray) -> StringViewArray {
 
 fn reason(error: ArrowError) -> String {
     match error {
-        ArrowError::JsonError(reason) => in_our_words(&reason),
-        other => in_our_words(&other.to_string()),
+        ArrowError::JsonError(reason) => in_our_words(&shortened(&reason)),
+        other => in_our_words(&shortened(&other.to_string())),
     }
 }
 
@@ -285,7 +334,7 @@ impl RowDecoder for JsonDecoder {
             let rest = &input[at..];
             let end = memchr::memchr(b'\n', rest);
             let taken = end.map_or(rest.len(), |end| end + 1);
-            self.lines.extend_from_slice(&rest[..taken]);
+            self.extend_line(&rest[..taken]);
             at += taken;
             if end.is_some() {
                 self.end_line();
@@ -300,8 +349,17 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn is_full(&self) -> bool {
-        let bytes = self.ends.last().map_or(0, |(end, _)| *end);
-        self.ends.len() >= TARGET_BATCH_ROWS || bytes >= TARGET_BATCH_BYTES
+        self.ends.len() + self.dropped.len() >= TARGET_BATCH_ROWS
+            || self.complete_bytes() >= TARGET_BATCH_BYTES
+    }
+
+    fn is_inside_record(&self) -> bool {
+        self.is_oversized || self.lines.len() > self.complete_bytes()
+    }
+
+    fn oversized(&self) -> Option<Malformed> {
+        let reason = self.is_oversized.then(|| Excess::JsonBytes.to_string())?;
+        Some(Malformed { line: self.line, reason })
     }
 
     fn line(&self) -> u64 {
@@ -315,11 +373,13 @@ impl RowDecoder for JsonDecoder {
     fn take(&mut self) -> Result<Decoded> {
         let flat =
             json_flat::decode(&self.schema, &self.lines, self.ends.iter().map(|(end, _)| *end));
-        let (rows, malformed) =
+        let (rows, mut malformed) =
             match flat.map_or_else(|| self.decode(&self.lines, self.ends.len()), Ok) {
                 Ok(rows) => (rows, Vec::new()),
                 Err(_) => self.sort_out().map_err(failed)?,
             };
+        malformed.append(&mut self.dropped);
+        malformed.sort_by_key(|malformed| malformed.line);
         self.lines.clear();
         self.ends.clear();
         Ok(Decoded { rows: self.without_placeholder(rows)?, malformed })
@@ -476,5 +536,44 @@ mod tests {
             }
         }
         assert!(read > 150, "{read}");
+    }
+
+    #[test]
+    fn deep_nesting_is_malformed_and_does_not_overflow_the_stack() {
+        let nested = |depth| format!("{{\"a\":{}{}}}\n", "[".repeat(depth), "]".repeat(depth));
+        let content = [nested(999), nested(200_000), "{\"a\":3}".to_owned()].concat();
+        let decoder = JsonDecoder::new(&schema("a INT"), 1);
+        let (rows, malformed) = decode_all(decoder, content.as_bytes(), 1 << 16);
+        assert_eq!(rows, ["3"]);
+        assert!(malformed[0].starts_with("1: field 'a': expected"), "{malformed:?}");
+        assert!(malformed[0].len() < 1000, "{malformed:?}");
+        let expected = "2: arrays and objects are nested deeper than the limit of 1000 levels";
+        assert_eq!(malformed[1..], [expected]);
+    }
+
+    #[test]
+    fn a_value_does_not_span_lines() {
+        let (rows, malformed) = decode("{\"a\":\n1}{\"a\":2}\n{\"a\":3}\n", "a INT");
+        assert_eq!((rows, malformed.len()), (vec!["3".to_owned()], 2));
+        let lines = |bracket: &str| (bracket.repeat(900) + "\n").repeat(200);
+        let content = format!("{{\"a\":\n{}{}}}\n", lines("["), lines("]"));
+        let decoder = JsonDecoder::new(&schema("a INT"), 1);
+        let (rows, malformed) = decode_all(decoder, content.as_bytes(), 1 << 16);
+        assert_eq!((rows.len(), malformed.len()), (0, 402));
+    }
+
+    #[test]
+    fn a_line_past_the_limit_is_not_kept() {
+        let mut decoder = JsonDecoder::new(&schema("a INT"), 1);
+        decoder.push(b"{\"a\":1}\n");
+        let block = vec![b'x'; JSON_LINE_BYTES_MAX / 8];
+        for blocks in 1..=40 {
+            assert_eq!(decoder.push(&block), block.len());
+            assert_eq!(decoder.oversized().map(|it| it.line), (blocks > 8).then_some(2));
+        }
+        assert!(decoder.memory_bytes() < 3 * JSON_LINE_BYTES_MAX);
+        let (rows, malformed) = decode_all(decoder, b"\n{\"a\":3}\n", 100);
+        assert_eq!(rows, ["1", "3"]);
+        assert_eq!(malformed, [format!("2: {}", Excess::JsonBytes)]);
     }
 }

@@ -10,6 +10,7 @@ mod field;
 mod json_flat;
 mod json_reader;
 mod json_values;
+mod limits;
 mod parquet_bytes;
 mod parquet_columns;
 mod parquet_condition;
@@ -27,12 +28,12 @@ pub use compression::Compression;
 pub(crate) use compression::{Compressor, Decompressor};
 pub(crate) use csv_header::{FirstRecord, first_record, hint, is_header, names};
 pub(crate) use csv_reader::CsvDecoder;
-pub(crate) use csv_records::RECORD_BYTES_MAX;
 pub use csv_writer::write_csv;
 pub(crate) use encoder::Encoder;
 pub use encoder::json_text;
 pub(crate) use field::{check_type, parse_value};
 pub(crate) use json_reader::JsonDecoder;
+pub(crate) use limits::{Excess, JSON_LINE_BYTES_MAX, RECORD_BYTES_MAX, shortened};
 pub(crate) use parquet_condition::Condition;
 pub(crate) use parquet_reader::{PARQUET_STORE, ParquetFile, ParquetRows};
 pub(crate) use record_ends::RecordEnds;
@@ -147,6 +148,12 @@ pub(crate) trait RowDecoder: Send {
 
     /// Returns the 1-based line on which the next row begins.
     fn line(&self) -> u64;
+
+    /// Tells whether it has taken a part of a record, so that the batch cannot be taken yet.
+    fn is_inside_record(&self) -> bool;
+
+    /// Returns the record that is being read if it has passed a limit. Its end may never come.
+    fn oversized(&self) -> Option<Malformed>;
 
     /// Decodes the gathered rows.
     fn take(&mut self) -> Result<Decoded>;
