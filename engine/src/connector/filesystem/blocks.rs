@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use object_store::ObjectMeta;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -17,7 +17,7 @@ use crate::{Error, Result};
 const BLOCK_BYTES: u64 = 1 << 20;
 /// How much is fetched first: few rows may be wanted, and many files are small.
 const FIRST_BLOCK_BYTES: u64 = 128 << 10;
-/// How much of a compressed file is decompressed at once: it may grow a thousandfold.
+/// How much of a compressed file is decompressed at once: the decompressor may take less.
 const STEP_BYTES: usize = 64 << 10;
 
 /// Fetches and decompresses a text from a place in its content on.
@@ -51,15 +51,14 @@ impl WholeRecords {
     /// Takes the next block and returns the records that are whole, if there are any. Without a block
     /// the last one is.
     fn push(&mut self, block: Option<&Bytes>) -> Option<Bytes> {
-        let end = match block {
-            Some(block) => {
-                let begun = self.begun.len();
-                self.begun.extend_from_slice(block);
-                self.ends.push(block).map_or(0, |end| begun + end)
-            }
-            None => self.begun.len(),
+        let begun = self.begun.len();
+        self.begun.extend_from_slice(block.map(|block| &block[..]).unwrap_or_default());
+        let end = match block.map(|block| self.ends.push(block)) {
+            Some(Some(end)) => begun + end,
+            Some(None) if self.begun.len() <= RECORD_BYTES_MAX => return None,
+            // The decoder applies the limit on the length of a record.
+            Some(None) | None => self.begun.len(),
         };
-        let end = if self.begun.len() > RECORD_BYTES_MAX { self.begun.len() } else { end };
         let rest = self.begun.split_off(end);
         let whole = std::mem::replace(&mut self.begun, rest);
         (!whole.is_empty()).then(|| whole.into())
@@ -146,6 +145,8 @@ impl Blocks {
 
     async fn next_block(&mut self) -> Result<Option<Bytes>> {
         while self.left > 0 {
+            // One fetched block may decompress for seconds.
+            tokio::task::coop::consume_budget().await;
             if self.fetched.is_empty() {
                 self.fetch().await?;
             }
@@ -163,6 +164,13 @@ impl Blocks {
             }
         }
         Ok(None)
+    }
+
+    /// Fetches a range of the same file again. Returns `None` unless it is an uncompressed file.
+    pub(super) fn again(&self, range: Range<u64>) -> Option<Self> {
+        let (Origin::File(file, _), None) = (&self.origin, &self.decompressor) else { return None };
+        let file = FileBlocks { next: range.start, end: range.end, ..FileBlocks::clone(file) };
+        Self::new(Origin::File(Box::new(file), None), Compression::None).ok()
     }
 
     /// Tells whether nobody knows when the next block comes.
@@ -210,8 +218,12 @@ impl Blocks {
             return Ok((!block.is_empty()).then_some(block));
         };
         if !self.fetched.is_empty() {
-            let step = self.fetched.split_to(self.fetched.len().min(STEP_BYTES));
-            return decompressor.push(&step).map(|content| Some(content.into()));
+            let bytes = self.fetched.len().min(STEP_BYTES);
+            let mut step = &self.fetched[..bytes];
+            let content = decompressor.push(&mut step)?;
+            let taken = bytes - step.len();
+            self.fetched.advance(taken);
+            return Ok(Some(content.into()));
         }
         if std::mem::replace(&mut self.ended, true) {
             return Ok(None);

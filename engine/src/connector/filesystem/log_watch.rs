@@ -1,16 +1,20 @@
 //! Follows files that grow, such as logs.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
 use memchr::memchr;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
+use self::missed::Rotations;
+use self::names::{generation, may_be_renamed, sequence_of};
 use super::commit_log::CommitLog;
 use super::options::Options;
 use super::place::Place;
@@ -20,10 +24,14 @@ use super::watch::{Pace, Share, sort_by_time, take_shares, version_of, wrong_sha
 use crate::connector::{Split, SplitState, Watch};
 use crate::format::Compression;
 use crate::hash::hash_bytes;
-use crate::time::Instant;
+use crate::time::{Instant, TimestampMs};
 use crate::{Error, Result};
 
 mod copies;
+mod holes;
+mod missed;
+mod names;
+mod saved;
 
 /// How much of what was appended is looked at for the end of a line.
 const LOOK_BYTES: u64 = 64 << 10;
@@ -37,6 +45,8 @@ const CLOSED_AFTER: Duration = Duration::from_secs(5);
 /// name, and the one that takes its place from its beginning. One that has become shorter begins
 /// anew, and what was not read of it comes from its copy, if it has one. What was read of a file must not change
 /// otherwise.
+///
+/// A log and its rotated files are a *sequence*. The splits of a sequence are found oldest first.
 pub(super) struct LogWatch {
     place: Place,
     pace: Pace,
@@ -53,12 +63,16 @@ struct State {
     commits: CommitLog,
 }
 
-/// A file of which something has been found.
+/// A followed file. It may be empty.
 #[derive(Debug, Clone)]
 struct Log {
     path: String,
+    /// The path of the file that the program writes to. It stays when the log is rotated.
+    sequence: String,
     /// Up to where it has been cut into pieces.
     position: Position,
+    /// Whether the position has the start of the text, which checkpoints do not keep.
+    knows_start: bool,
     /// Whether that is less than what has been found of it.
     is_being_cut: bool,
     /// What it was when it was last looked at.
@@ -78,40 +92,21 @@ enum Seen {
     Gone,
 }
 
-/// A log in a checkpoint: path, identity, byte, lines, rank, and the bytes and hash of its tail.
-type Saved = (String, String, u64, u64, i64, Option<(usize, u64)>);
-
 impl Log {
     fn at(path: String, position: Position) -> Self {
-        Self { path, position, is_being_cut: false, version: None, rotated: None }
-    }
-
-    /// Writes down how far logs are read, in some 25 bytes each.
-    fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Self)>) -> String {
-        let saved = logs.map(|(identity, Self { path, position, .. })| {
-            let tail = position.log.as_ref().and_then(|log| log.tail).map(|it| (it.bytes, it.hash));
-            (path, identity, position.byte, position.lines, position.rank, tail)
-        });
-        let text =
-            serde_json::to_vec(&saved.collect::<Vec<_>>()).expect("texts and numbers are JSON");
-        BASE64_STANDARD.encode(zstd::bulk::compress(&text, 1).expect("any bytes can be compressed"))
-    }
-
-    /// Reads that back, or the list of paths and positions that versions before wrote.
-    fn restore(text: &str) -> Option<Vec<Self>> {
-        if let Ok(logs) = serde_json::from_str::<Vec<(String, String)>>(text) {
-            return logs
-                .into_iter()
-                .map(|(path, position)| Some(Self::at(path, Position::parse(&position).ok()?)))
-                .collect();
+        Self {
+            sequence: sequence_of(&path).to_owned(),
+            path,
+            position,
+            knows_start: false,
+            is_being_cut: false,
+            version: None,
+            rotated: None,
         }
-        let text = zstd::decode_all(BASE64_STANDARD.decode(text).ok()?.as_slice()).ok()?;
-        let log = |(path, identity, byte, lines, rank, tail): Saved| {
-            let log =
-                Some(LogId { identity, tail: tail.map(|(bytes, hash)| Tail { bytes, hash }) });
-            Self::at(path, Position { byte, lines, log, rank, ..Position::default() })
-        };
-        Some(serde_json::from_slice::<Vec<Saved>>(&text).ok()?.into_iter().map(log).collect())
+    }
+
+    fn is_at(&self, file: &ObjectMeta) -> bool {
+        self.path == file.location.as_ref()
     }
 }
 
@@ -135,7 +130,7 @@ impl LogWatch {
             if position.is_empty() {
                 continue;
             }
-            let known = Log::restore(&position).ok_or_else(|| wrong_share(&position))?.into_iter();
+            let known = saved::restore(&position)?.into_iter();
             logs.extend(
                 known.filter_map(|log| Some((log.position.log.as_ref()?.identity.clone(), log))),
             );
@@ -154,51 +149,81 @@ impl LogWatch {
         self.shares.iter().any(|share| share.holds(hash))
     }
 
-    /// Returns what was appended to a file, as a split.
-    async fn appended(&self, file: ObjectMeta) -> Result<Option<Split>> {
-        let identity = self.place.identity_of(&file);
-        let begin = Position {
-            log: Some(LogId { identity: identity.clone(), tail: None }),
-            ..Position::default()
+    /// Returns the state of a file that has not been read.
+    fn unread(&self, file: &ObjectMeta) -> Log {
+        let log = Some(LogId { identity: self.place.identity_of(file), tail: None, start: 0 });
+        let rank = file.last_modified.timestamp_micros();
+        Log::at(file.location.to_string(), Position { log, rank, ..Position::default() })
+    }
+
+    /// Returns the position of the lines that were appended to a file, and follows the file from now on.
+    async fn appended(
+        &self,
+        file: &ObjectMeta,
+        now: Option<TimestampMs>,
+    ) -> Result<Option<Position>> {
+        let (known, version) = (self.log_of(file), Some(version_of(file)));
+        let is_new = known.is_none();
+        let log = match known {
+            Some(log) if log.is_being_cut || log.is_at(file) && log.version == version => None,
+            Some(log) => self.resume(file, log).await?,
+            None => Some(self.unread(file)),
         };
-        let known = self.lock().logs.get(&identity).cloned();
-        let version = Some(version_of(&file));
-        let mut position = begin.clone();
-        if let Some(log) = &known {
-            let is_there = log.path == file.location.as_ref();
-            if log.is_being_cut || is_there && log.version == version {
-                return Ok(None);
-            }
-            if log.position.byte > file.size {
-                let file = self.place.display(&file.location);
-                tracing::warn!(
-                    file,
-                    "a file has become shorter: lines that were not read are gone"
-                );
-            } else {
-                match self.look_into(&file, &log.position).await? {
-                    Seen::Gone => return Ok(None),
-                    Seen::Changed if is_there => return Err(self.replaced(&file.location)),
-                    // A new file that has got the identity of one that was removed.
-                    Seen::Changed => {}
-                    Seen::NoLine | Seen::Lines => position = log.position.clone(),
-                }
-            }
-        } else {
-            self.check_new(&file)?;
+        let Some(mut log) = log else { return Ok(None) };
+        if log.position.byte == 0 {
+            self.check_new(file)?;
         }
-        let seen = self.look_into(&file, &position).await?;
-        let path = file.location.to_string();
-        if !matches!(seen, Seen::Lines) {
-            if known.is_some() && !matches!(seen, Seen::Gone) {
-                let log = Log { version, ..Log::at(path, position) };
-                self.lock().logs.insert(identity, log);
-            }
-            return Ok(None);
+        if log.position.byte == 0 || !log.knows_start {
+            let Some(start) = self.text_start(file).await? else { return Ok(None) };
+            log.position.log.iter_mut().for_each(|log| log.start = start);
+            log.knows_start = true;
         }
-        position.until = Some(file.size);
-        position.rank = position.rank.max(file.last_modified.timestamp_micros());
-        Ok(Some(Split { id: path, position: position.print() }))
+        let has_lines = match self.look_into(file, &log.position).await? {
+            Seen::Gone | Seen::Changed => return Ok(None),
+            Seen::NoLine => false,
+            Seen::Lines => true,
+        };
+        if let Some(now) = now.filter(|_| is_new && !has_lines) {
+            // Rotated files that exist by now are older than the log, whenever it was created.
+            log.position.rank = log.position.rank.max(now.saturating_mul(1000));
+        }
+        let found = has_lines.then(|| Position { until: Some(file.size), ..log.position.clone() });
+        log.version = version.filter(|_| !has_lines);
+        (log.path, log.rotated) = (file.location.to_string(), None);
+        self.lock().logs.insert(self.place.identity_of(file), log);
+        Ok(found)
+    }
+
+    /// Returns where to resume a known file that has changed, or `None` if it has changed again.
+    async fn resume(&self, file: &ObjectMeta, log: Log) -> Result<Option<Log>> {
+        match self.look_into(file, &log.position).await? {
+            Seen::Gone => return Ok(None),
+            Seen::NoLine | Seen::Lines => return Ok(Some(log)),
+            // A new file has got the identity of a removed one.
+            Seen::Changed if !log.is_at(file) => return Ok(Some(self.unread(file))),
+            Seen::Changed => {}
+        }
+        let Some(start) = self.text_start(file).await? else { return Ok(None) };
+        if file.size >= log.position.byte && start <= log.position.start() {
+            return Err(self.replaced(&file.location));
+        }
+        if start != log.position.byte {
+            let file = self.place.display(&file.location);
+            tracing::warn!(file, "a file was truncated: any lines that were not read are gone");
+        }
+        Ok(Some(self.unread(file)))
+    }
+
+    /// Reads a part of a file. Returns `None` if it has gone or changed since it was listed.
+    async fn read(&self, file: &mut ObjectMeta, range: Range<u64>) -> Result<Option<Bytes>> {
+        let (listed, identity) = (file.clone(), self.place.identity_of(file));
+        match self.place.read(file, &identity, range).await {
+            // It may have been emptied just now.
+            Err(_) if self.place.head(&listed.location).await?.as_ref() != Some(&listed) => {
+                Ok(None)
+            }
+            text => text,
+        }
     }
 
     /// Looks whether a file is still what was read of it, and whether a line has come.
@@ -206,22 +231,17 @@ impl LogWatch {
         if file.size < position.byte {
             return Ok(Seen::Changed);
         }
-        let tail = position.log.as_ref().and_then(|log| log.tail);
+        let (tail, byte) = (position.tail(), position.byte.max(position.start()));
         let tail_bytes = tail.map_or(0, |tail| tail.bytes as u64);
-        let end = file.size.min(position.byte + LOOK_BYTES);
-        let range = position.byte.saturating_sub(tail_bytes)..end;
+        let range = byte.saturating_sub(tail_bytes)..file.size.min(byte + LOOK_BYTES);
         if range.is_empty() {
             return Ok(Seen::NoLine);
         }
-        let identity = self.place.identity_of(file);
         let mut now = file.clone();
-        let text = match self.place.read(&mut now, &identity, range).await {
-            // It may have been emptied just now.
-            Err(_) if self.place.head(&file.location).await?.as_ref() != Some(file) => None,
-            text => text?,
-        };
-        let Some(text) = text else { return Ok(Seen::Gone) };
-        if tail.is_some_and(|tail| !tail.begins(&text)) {
+        let Some(text) = self.read(&mut now, range).await? else { return Ok(Seen::Gone) };
+        // A header leaves no tail.
+        let is_hole = position.byte > 0 && text.first() == Some(&0);
+        if tail.map_or(is_hole, |tail| !tail.begins(&text)) {
             return Ok(if now.e_tag == file.e_tag { Seen::Changed } else { Seen::Gone });
         }
         let new = text.get(tail_bytes as usize..).unwrap_or_default();
@@ -229,19 +249,25 @@ impl LogWatch {
         Ok(if has_line { Seen::Lines } else { Seen::NoLine })
     }
 
-    /// Goes on with the file that has taken a log's place, where it begins with what was read: some
-    /// editors write files anew.
-    async fn take_over(&self, identity: &str, log: Log, file: &ObjectMeta) -> Result<()> {
-        let new = self.place.identity_of(file);
-        let is_known = self.lock().logs.contains_key(&new);
+    /// Forgets a log whose file is gone, or resumes it in the file that has taken its place if that
+    /// begins with what was read: some editors write a new file.
+    async fn take_over(&self, identity: &str, log: Log, listed: &BTreeSet<&str>) -> Result<()> {
+        let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
+        let file = self.place.head(&path).await?;
+        let is_known = file.as_ref().is_some_and(|file| self.log_of(file).is_some());
+        // Each rotation replaces the oldest rotated file.
+        let has_expired = log.path != log.sequence && (is_known || !listed.contains(&*log.path));
+        let Some(file) = file.filter(|_| log.position.byte > 0 && !has_expired) else {
+            self.lock().logs.remove(identity);
+            return Ok(());
+        };
         let seen =
-            if is_known { Seen::Changed } else { self.look_into(file, &log.position).await? };
+            if is_known { Seen::Changed } else { self.look_into(&file, &log.position).await? };
         match seen {
             Seen::Changed => return Err(self.replaced(&file.location)),
-            Seen::Gone => return Ok(()),
-            Seen::NoLine | Seen::Lines => {}
+            Seen::Gone => {}
+            Seen::NoLine | Seen::Lines => self.move_log(identity, log, &file),
         }
-        self.move_log(identity, log, file);
         Ok(())
     }
 
@@ -253,7 +279,8 @@ impl LogWatch {
         }
         let logs = &mut self.lock().logs;
         logs.remove(identity);
-        logs.insert(new, Log::at(file.location.to_string(), log.position));
+        let moved = Log::at(file.location.to_string(), log.position);
+        logs.insert(new, Log { sequence: log.sequence, ..moved });
     }
 
     fn check_new(&self, file: &ObjectMeta) -> Result<()> {
@@ -276,36 +303,93 @@ impl LogWatch {
     }
 
     /// Returns the line without an end that is left of a rotated log, once that has been left alone.
-    fn last_line(&self, identity: &str, file: &ObjectMeta) -> Option<Split> {
+    fn last_line(&self, file: &ObjectMeta) -> Option<Position> {
         let (now, mut state) = (self.pace.now(), self.lock());
-        let log = state.logs.get_mut(identity)?;
+        let log = state.logs.get_mut(&self.place.identity_of(file))?;
         let is_closed = now.since(*log.rotated.get_or_insert(now)) >= CLOSED_AFTER;
-        (is_closed && !log.is_being_cut && log.position.byte < file.size).then(|| {
-            let rest = Position { until: Some(file.size), is_closed, ..log.position.clone() };
-            Split { id: log.path.clone(), position: rest.print() }
+        let has_more = log.position.byte.max(log.position.start()) < file.size;
+        (is_closed && !log.is_being_cut && has_more).then(|| Position {
+            until: Some(file.size),
+            is_closed,
+            ..log.position.clone()
         })
     }
 
-    /// Returns what was appended to the files that are not where they were, and forgets those that
-    /// are gone.
-    async fn appended_elsewhere(&self, seen: &BTreeSet<String>) -> Result<Vec<Split>> {
-        let unseen = |(identity, log): (&String, &Log)| {
-            (!seen.contains(identity)).then(|| (identity.clone(), log.clone()))
+    /// Finds the file of a log that the table's listing does not have.
+    async fn find_unlisted(&self, identity: &str, log: &Log) -> Result<Option<ObjectMeta>> {
+        let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
+        let Some(file) = self.place.find(&path, identity).await? else { return Ok(None) };
+        let is_the_log = if log.is_at(&file) {
+            true
+        } else if log.position.tail().is_some() {
+            self.is_intact(&file, log).await?
+        } else {
+            may_be_renamed(&log.path, file.location.as_ref())
         };
-        let logs: Vec<_> = self.lock().logs.iter().filter_map(unseen).collect();
-        let mut found = Vec::new();
+        Ok(is_the_log.then_some(file))
+    }
+
+    /// Returns the files to read by their identities, each with whether it is one of `listed`, the
+    /// table's own files. The others are rotated logs. Forgets the logs that are gone.
+    async fn locate(
+        &self,
+        listed: &[ObjectMeta],
+        now: Option<TimestampMs>,
+    ) -> Result<BTreeMap<String, (ObjectMeta, bool)>> {
+        let (mut files, mut rotations) = (BTreeMap::new(), Rotations::default());
+        for file in listed {
+            self.follow_copy(file, &mut rotations).await?;
+        }
+        for file in listed.iter().filter(|file| !self.may_be_copy(file, now)) {
+            files.insert(self.place.identity_of(file), (file.clone(), true));
+        }
+        let names: BTreeSet<&str> = listed.iter().map(|file| file.location.as_ref()).collect();
+        let (logs, mut gone) = (self.lock().logs.clone(), Vec::new());
         for (identity, log) in logs {
-            let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
-            if let Some(file) = self.place.find(&path, &identity).await? {
-                let appended = self.appended(file.clone()).await?;
-                found.extend(appended.or_else(|| self.last_line(&identity, &file)));
-            } else if let Some(file) = self.place.head(&path).await? {
-                self.take_over(&identity, log, &file).await?;
-            } else {
-                self.lock().logs.remove(&identity);
+            if !files.contains_key(&identity)
+                && let Some(file) = self.find_unlisted(&identity, &log).await?
+            {
+                files.insert(identity.clone(), (file, false));
+            }
+            let Some((file, _)) = files.get(&identity) else {
+                gone.push((identity, log));
+                continue;
+            };
+            let is_current = log.path == log.sequence;
+            // A log without a line shows no trace of a truncation.
+            let may_be_truncated =
+                is_current && log.position.byte == 0 && log.version != Some(version_of(file));
+            let is_rotated = !log.is_at(file) && (is_current || names.contains(&*log.sequence));
+            if !self.place.is_remote() && (may_be_truncated || is_rotated) {
+                rotations.note(&log);
             }
         }
-        Ok(found)
+        for file in self.adopt_missed(&rotations).await? {
+            files.entry(self.place.identity_of(&file)).or_insert((file, false));
+        }
+        gone.retain(|(identity, _)| !files.contains_key(identity));
+        for (identity, log) in gone {
+            self.take_over(&identity, log, &names).await?;
+        }
+        Ok(files)
+    }
+
+    /// Returns the sequence of a file, and whether it was renamed while its lines are being cut.
+    fn place_in_sequence(&self, file: &ObjectMeta) -> (String, bool) {
+        match self.log_of(file) {
+            Some(log) => (log.sequence.clone(), log.is_being_cut && !log.is_at(file)),
+            None => (sequence_of(file.location.as_ref()).to_owned(), false),
+        }
+    }
+
+    /// Returns the highest rank in each sequence of the lines that were found.
+    fn ranks(&self) -> BTreeMap<String, i64> {
+        let mut ranks = BTreeMap::new();
+        for log in self.lock().logs.values() {
+            let rank = ranks.entry(log.sequence.clone()).or_default();
+            *rank = log.position.rank.max(*rank);
+        }
+        ranks
     }
 }
 
@@ -314,32 +398,50 @@ impl Watch for LogWatch {
     async fn look(&self) -> Result<Vec<Split>> {
         let now = self.pace.next().await;
         let mut commits = std::mem::take(&mut self.lock().commits);
-        let files = self.place.files_so_far(&mut commits).await;
+        let listed = self.place.files_so_far(&mut commits).await;
         self.lock().commits = commits;
-        let mut files = files?;
-        files.retain(|file| self.is_own(&self.place.identity_of(file)));
-        sort_by_time(&mut files);
-        for file in &files {
-            self.follow_copy(file).await?;
-        }
-        files.retain(|file| !self.may_be_copy(file, now));
-        let seen = files.iter().map(|file| self.place.identity_of(file)).collect();
-        let mut found = self.appended_elsewhere(&seen).await?;
-        for file in files {
-            found.extend(self.appended(file).await?);
+        let mut listed = listed?;
+        listed.retain(|file| self.is_own(&self.place.identity_of(file)));
+        sort_by_time(&mut listed);
+        let mut files: Vec<_> = self.locate(&listed, now).await?.into_values().collect();
+        // The end of a rotated file comes before the beginning of the next, though their times may be equal.
+        files.sort_by_cached_key(|(file, _)| {
+            let path = file.location.to_string();
+            let is_current = self.place_in_sequence(file).0 == path;
+            (is_current, file.last_modified, Reverse(generation(&path)), path)
+        });
+        let (mut found, mut ranks, mut waiting) = (Vec::new(), self.ranks(), BTreeSet::new());
+        for (file, is_listed) in files {
+            let appended = self.appended(&file, now).await?;
+            let position = appended.or_else(|| (!is_listed).then(|| self.last_line(&file))?);
+            let (sequence, is_unfinished) = self.place_in_sequence(&file);
+            if is_unfinished {
+                // Its last lines are found by a later look, and newer files wait for them.
+                waiting.insert(sequence);
+            } else if let Some(mut position) = position.filter(|_| !waiting.contains(&sequence)) {
+                let rank = ranks.entry(sequence).or_default();
+                *rank = file.last_modified.timestamp_micros().max(*rank + 1);
+                position.rank = *rank;
+                found.push(Split { id: file.location.into(), position: position.print() });
+            }
         }
         Ok(found)
     }
 
     fn add(&self, found: &[Split]) {
         let state = &mut *self.lock();
-        for split in found {
-            let Ok(position) = Position::parse(&split.position) else { continue };
-            let Some(log) = &position.log else { continue };
-            let identity = log.identity.clone();
-            let log = Log { is_being_cut: true, ..Log::at(split.id.clone(), position) };
-            state.logs.insert(identity, log);
+        for position in found.iter().filter_map(|split| Position::parse(&split.position).ok()) {
+            let log = position.log.as_ref().and_then(|log| state.logs.get_mut(&log.identity));
+            if let Some(log) = log {
+                (log.position, log.is_being_cut) = (position, true);
+            }
         }
+    }
+
+    fn sequence(&self, split: &Split) -> String {
+        let log = Position::parse(&split.position).ok().and_then(|position| position.log);
+        let known = log.and_then(|log| Some(self.lock().logs.get(&log.identity)?.sequence.clone()));
+        known.unwrap_or_else(|| sequence_of(&split.id).to_owned())
     }
 
     fn follows(&self) -> bool {
@@ -360,7 +462,7 @@ impl Watch for LogWatch {
         let split = |share: &Share| {
             let is_its = |identity: &str| share.holds(hash_bytes(identity.as_bytes()));
             let logs = state.logs.iter().filter(|(identity, _)| is_its(identity));
-            share.split(Log::save(logs))
+            share.split(saved::save(logs))
         };
         self.shares.iter().map(split).collect()
     }

@@ -12,10 +12,12 @@ use super::FilesystemSource;
 use super::log_watch::LogWatch;
 use super::options::Options;
 use super::place::Place;
+use super::position::Position;
 use super::source_tests::Files;
 use super::watch::{Pace, unknown};
 use crate::Result;
 use crate::connector::{Divisible, PieceSize, Read, Split, SplitState, Watch};
+use crate::format::RECORD_BYTES_MAX;
 use crate::format::testing::rows_as_text;
 use crate::storage::Storage;
 use crate::time::{Clock, SimulatedClock};
@@ -26,6 +28,8 @@ struct Followed {
     path: &'static str,
     clock: Arc<SimulatedClock>,
     watch: LogWatch,
+    /// The format and further options of the table.
+    options: Vec<(&'static str, &'static str)>,
     rows: Vec<String>,
 }
 
@@ -35,11 +39,12 @@ impl Followed {
         std::fs::create_dir(files.directory.path().join("t")).unwrap();
         let clock = Arc::new(SimulatedClock::new(0));
         let watch = watch(&files, path, &clock, unknown(false));
-        Self { files, path, clock, watch, rows: Vec::new() }
+        Self { files, path, clock, watch, options: vec![("format", "csv")], rows: Vec::new() }
     }
 
     fn source(&self) -> FilesystemSource {
-        let options = [("path", self.path), ("format", "csv"), ("source.follow", "true")];
+        let options =
+            [&[("path", self.path), ("source.follow", "true")][..], &*self.options].concat();
         self.files.source(&options, "s STRING", "s STRING")
     }
 
@@ -50,6 +55,16 @@ impl Followed {
     fn append(&self, text: &str) {
         let file = OpenOptions::new().append(true).create(true).open(self.log("a.log"));
         file.unwrap().write_all(text.as_bytes()).unwrap();
+    }
+
+    fn rename(&self, from: &str, to: &str) {
+        std::fs::rename(self.log(from), self.log(to)).unwrap();
+    }
+
+    /// Sets the modification time of a file: a test is faster than the file system's clock.
+    fn modified(&self, name: &str, seconds: u64) {
+        let time = std::time::UNIX_EPOCH + Duration::from_secs(seconds);
+        File::open(self.log(name)).unwrap().set_modified(time).unwrap();
     }
 
     /// Reads what has come, in pieces of a few bytes.
@@ -111,8 +126,6 @@ async fn a_log_that_is_rotated_is_read_to_its_end() {
         followed.append("three\n");
         followed.restore();
         followed.read().await.unwrap();
-        // Both were written within a millisecond.
-        followed.rows[1..].sort_unstable_by_key(|row| row == "three");
         assert_eq!(followed.rows, ["one", "two", "three"], "{path}");
         // Who has the old one open still writes into it.
         let mut old = OpenOptions::new().append(true).open(followed.log("a.log.1")).unwrap();
@@ -198,8 +211,8 @@ proptest! {
     fn every_line_comes_once(events in prop::collection::vec(event(), 1..40)) {
         let mut followed = Followed::new("file:///t/a.log");
         let (mut lines, mut line, mut rotated) = (Vec::new(), String::new(), 0);
-        // How many lines there were before this file.
-        let mut before = 0;
+        // Whether the current file has been listed.
+        let mut is_seen = false;
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let end = [Event::Append("end\n".to_owned()), Event::Read];
         for event in events.into_iter().chain(end) {
@@ -213,16 +226,18 @@ proptest! {
                         }
                     }
                 }
-                // Loggers rotate between lines. A log that nobody has seen under its name is lost.
-                Event::Rotate if line.is_empty() && followed.rows.len() > before => {
+                // Loggers rotate between lines.
+                Event::Rotate if line.is_empty() && is_seen => {
                     rotated += 1;
-                    before = lines.len();
+                    is_seen = false;
                     let name = format!("a.log.{rotated}");
                     std::fs::rename(followed.log("a.log"), followed.log(&name)).unwrap();
-                    runtime.block_on(followed.read()).unwrap();
                 }
                 Event::Rotate => {}
-                Event::Read => runtime.block_on(followed.read()).unwrap(),
+                Event::Read => {
+                    runtime.block_on(followed.read()).unwrap();
+                    is_seen = followed.log("a.log").exists();
+                }
                 Event::Restore => followed.restore(),
             }
         }
@@ -257,8 +272,7 @@ async fn a_log_that_is_copied_and_emptied_has_each_line_once() {
                 followed.restore();
                 followed.read().await.unwrap();
             }
-            followed.rows.sort();
-            assert_eq!(followed.rows, [first, "one", "two"], "{path}");
+            assert_eq!(followed.rows, ["one", "two", first], "{path}");
         }
     }
 }
@@ -279,4 +293,176 @@ async fn a_copy_waits_for_its_log_to_be_emptied() {
         followed.read().await.unwrap();
     }
     assert_eq!(followed.rows, ["one", "2"]);
+}
+
+#[tokio::test]
+async fn a_log_without_a_line_is_followed_through_its_rotation() {
+    for path in ["file:///t/a.log", "file:///t/*.log", "file:///t"] {
+        for (before, after, is_copied) in
+            [("", "one\n", false), ("o", "ne\n", false), ("", "one\n", true)]
+        {
+            let mut followed = Followed::new(path);
+            followed.append(before);
+            followed.modified("a.log", 100);
+            followed.read().await.unwrap();
+            followed.restore();
+            followed.append(after);
+            if is_copied {
+                std::fs::copy(followed.log("a.log"), followed.log("a.log.1")).unwrap();
+            } else {
+                followed.rename("a.log", "a.log.1");
+            }
+            std::fs::write(followed.log("a.log"), "two\n").unwrap();
+            followed.read().await.unwrap();
+            followed.read().await.unwrap();
+            assert_eq!(followed.rows, ["one", "two"], "{path} {before} {is_copied}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_copy_of_a_log_that_is_not_truncated_is_not_read() {
+    let mut followed = Followed::new("file:///t/a.log");
+    followed.append("");
+    followed.modified("a.log", 100);
+    followed.read().await.unwrap();
+    followed.append("one\n");
+    std::fs::copy(followed.log("a.log"), followed.log("a.log.1")).unwrap();
+    std::fs::write(followed.log("a.log.8080"), "of another program\n").unwrap();
+    followed.append("two\n");
+    followed.read().await.unwrap();
+    assert_eq!(followed.rows, ["one", "two"]);
+}
+
+#[tokio::test]
+async fn a_log_that_is_rotated_twice_between_looks_is_read_in_order() {
+    let mut followed = Followed::new("file:///t/a.log");
+    std::fs::write(followed.log("a.log.3"), "before the job\n").unwrap();
+    followed.modified("a.log.3", 50);
+    followed.append("one\n");
+    followed.modified("a.log", 100);
+    followed.read().await.unwrap();
+    for (line, name) in [("two\n", "a.log.2"), ("three\n", "a.log.1")] {
+        followed.append(line);
+        followed.modified("a.log", 200);
+        followed.rename("a.log", name);
+    }
+    followed.append("four\n");
+    followed.modified("a.log", 200);
+    followed.restore();
+    followed.read().await.unwrap();
+    assert_eq!(followed.rows, ["one", "two", "three", "four"]);
+}
+
+#[tokio::test]
+async fn a_rotation_may_replace_the_file_of_the_one_before() {
+    for path in ["file:///t/a.log", "file:///t"] {
+        let mut followed = Followed::new(path);
+        for line in ["one\n", "two\n", "three\n", "four\n"] {
+            followed.append(line);
+            followed.read().await.unwrap();
+            followed.rename("a.log", "a.log.1");
+        }
+        assert_eq!(followed.rows, ["one", "two", "three", "four"], "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_outside_the_table_with_the_identity_of_a_removed_log_is_not_read() {
+    for content in ["", "one\n"] {
+        let mut followed = Followed::new("file:///t/a.log");
+        followed.append(content);
+        followed.read().await.unwrap();
+        followed.rename("a.log", "other.txt");
+        std::fs::write(followed.log("other.txt"), "foreign\n").unwrap();
+        followed.read().await.unwrap();
+        assert_eq!(followed.rows.concat(), content.trim());
+    }
+}
+
+#[tokio::test]
+async fn a_new_log_waits_for_the_rest_of_the_rotated_one() {
+    let mut followed = Followed::new("file:///t/a.log");
+    followed.append("one\n");
+    let first = followed.watch.look().await.unwrap();
+    followed.watch.add(&first);
+    followed.append("two\n");
+    followed.rename("a.log", "a.old");
+    followed.append("three\n");
+    followed.read().await.unwrap();
+    assert!(followed.rows.is_empty(), "the first line is still being cut");
+    let position = Position { byte: 4, lines: 1, ..Position::parse(&first[0].position).unwrap() };
+    followed.watch.cut(&first[0].id, &position.print(), false);
+    followed.clock.advance_to(10_000);
+    let found = followed.watch.look().await.unwrap();
+    assert_eq!(found.iter().map(|it| &it.id).collect::<Vec<_>>(), ["t/a.old", "t/a.log"]);
+    assert!(found.iter().all(|split| followed.watch.sequence(split) == "t/a.log"));
+    let rank = |split: &Split| Position::parse(&split.position).unwrap().rank;
+    assert!(rank(&first[0]) < rank(&found[0]) && rank(&found[0]) < rank(&found[1]));
+}
+
+#[tokio::test]
+async fn the_hole_that_truncation_leaves_is_skipped() {
+    for format in ["csv", "json"] {
+        for (is_copied, looks_between) in
+            [(true, true), (true, false), (false, true), (false, false)]
+        {
+            let mut followed = Followed::new("file:///t/a.log");
+            followed.options = vec![("format", format)];
+            let mut writer = File::create(followed.log("a.log")).unwrap();
+            let mut expected = Vec::new();
+            for round in 1..=3 {
+                for number in 0..2 {
+                    let text = format!("{round}.{number}{}", "x".repeat(50));
+                    let line =
+                        if format == "csv" { text.clone() } else { format!(r#"{{"s":"{text}"}}"#) };
+                    writeln!(writer, "{line}").unwrap();
+                    expected.push(text);
+                    followed.read().await.unwrap();
+                    followed.restore();
+                }
+                if is_copied {
+                    let copy = followed.log(&format!("a.log.{round}"));
+                    std::fs::copy(followed.log("a.log"), copy).unwrap();
+                }
+                writer.set_len(0).unwrap();
+                if looks_between {
+                    followed.read().await.unwrap();
+                }
+            }
+            assert_eq!(followed.rows, expected, "{format} {is_copied} {looks_between}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_record_past_the_limit_is_refused_or_skipped_once() {
+    let long = format!("one\n\"{}", "x".repeat(RECORD_BYTES_MAX + (2 << 20)));
+    let mut followed = Followed::new("file:///t/a.log");
+    followed.append(&long);
+    let error = followed.read().await.unwrap_err().to_string();
+    assert!(error.starts_with("/t/a.log:2: it is longer than 16 MiB"), "{error}");
+
+    let mut followed = Followed::new("file:///t/a.log");
+    followed.options.push(("on-error", "skip"));
+    for text in [long.as_str(), "\"\ntwo\n", "three\n"] {
+        followed.append(text);
+        followed.read().await.unwrap();
+        followed.restore();
+    }
+    assert_eq!(followed.rows, ["one", "two", "three"]);
+}
+
+#[test]
+fn positions_of_a_newer_version_are_refused() {
+    let files = Files::new(&[]);
+    let place = Place::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
+    let pace = Pace::new(Arc::new(SimulatedClock::new(0)), Duration::from_secs(1));
+    let options = [("path", "file:///t"), ("format", "csv")];
+    let options = options.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let split = Split { position: r#"{"version":2}"#.to_owned(), ..unknown(true).remove(0) };
+    let (options, mut splits) =
+        (Options::parse(&options).unwrap(), vec![SplitState::unread(split)]);
+    let error = LogWatch::new(place.unwrap(), pace, options, &mut splits).unwrap_err().to_string();
+    assert!(error.contains("the positions of followed logs: it has version 2"), "{error}");
 }

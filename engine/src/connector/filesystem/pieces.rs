@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::position::Position;
 use super::reader::{EndedReader, FileParts, FileReader, OpenFile, Opened};
-use super::text_pieces::TextPieces;
+use super::text_pieces::{Growth, TextPieces};
 use super::text_reader::TextLayout;
 use crate::Result;
 use crate::connector::{PieceSize, Pieces, Split, SplitReader};
@@ -33,8 +33,12 @@ impl FilePieces {
         let cut = match file.rows {
             Opened::Parquet(file) => Cut::Parquet(file),
             Opened::Text(layout, content) => {
-                let grows = position.log.is_some() && !position.is_closed;
-                let pieces = TextPieces::new(content, layout.record_ends(), size, grows);
+                let growth = match position.log {
+                    None => Growth::Fixed,
+                    Some(_) if position.is_closed => Growth::Closed,
+                    Some(_) => Growth::Growing,
+                };
+                let pieces = TextPieces::new(content, layout.record_ends(), size, growth);
                 Cut::Text(layout, Box::new(pieces))
             }
         };
@@ -52,6 +56,12 @@ impl Pieces for FilePieces {
                 let content = pieces.next().await?;
                 (piece.byte, piece.lines) = (content.byte(), content.lines());
                 (self.next.byte, self.next.lines) = pieces.place();
+                // Earlier records are read first: the next look finds this one again.
+                if piece.byte == self.next.byte {
+                    let line = self.next.lines + 1;
+                    self.parts
+                        .check_unfinished(layout.oversized(line, pieces.unfinished_bytes()))?;
+                }
                 if let (Some(log), Some(tail)) = (&mut self.next.log, pieces.tail()) {
                     log.tail = Some(tail);
                 }

@@ -4,7 +4,11 @@ use object_store::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::tail::Tail;
+use crate::connector::position_version::versioned;
 use crate::{Error, Result};
+
+/// The newest version of a position that this release reads. Version 1 does not state its version.
+const VERSION: u64 = 1;
 
 /// How far a file has been read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -36,6 +40,8 @@ pub(super) struct LogId {
     pub(super) identity: String,
     /// What comes before the position.
     pub(super) tail: Option<Tail>,
+    /// Where the text begins, after the NUL bytes that truncation may leave.
+    pub(super) start: u64,
 }
 
 /// What tells a file from another one under its name.
@@ -58,7 +64,7 @@ impl Position {
             what: format!("source position {text}"),
             reason: "it is no position in a file".to_owned(),
         };
-        let value: Value = serde_json::from_str(text).map_err(|_| invalid())?;
+        let value = versioned(text, "the position in a file", VERSION)?.ok_or_else(invalid)?;
         let number = |key: &str| value.get(key).and_then(Value::as_u64).ok_or_else(invalid);
         let file = match value.get("file") {
             None | Some(Value::Null) => None,
@@ -101,6 +107,21 @@ impl Position {
         self.until.unwrap_or(u64::MAX)
     }
 
+    /// Returns where the text of the file begins.
+    pub(super) fn start(&self) -> u64 {
+        self.log.as_ref().map_or(0, |log| log.start)
+    }
+
+    /// Returns the last bytes that were read of a followed file.
+    pub(super) fn tail(&self) -> Option<Tail> {
+        self.log.as_ref()?.tail
+    }
+
+    /// Tells whether the position is in this file, whatever its name is now.
+    pub(super) fn is_in(&self, file: &ObjectMeta) -> bool {
+        self.file.as_ref().is_some_and(|it| it.etag.is_some() && *it == Version::of(file))
+    }
+
     /// Refuses to go on with a file that is not the one that the position is in; `name` is for
     /// people.
     pub(super) fn check(&self, found: &ObjectMeta, name: &str) -> Result<()> {
@@ -121,12 +142,17 @@ impl Position {
 
 impl LogId {
     fn to_json(&self) -> Value {
-        json!({ "identity": self.identity, "tail": self.tail.map(Tail::to_json) })
+        let mut log = json!({ "identity": self.identity, "tail": self.tail.map(Tail::to_json) });
+        if self.start > 0 {
+            log["start"] = self.start.into();
+        }
+        log
     }
 
     fn of_json(value: &Value) -> Option<Self> {
         let identity = value.get("identity")?.as_str()?.to_owned();
-        Some(Self { identity, tail: value.get("tail").and_then(Tail::of_json) })
+        let start = value.get("start").and_then(Value::as_u64).unwrap_or(0);
+        Some(Self { identity, tail: value.get("tail").and_then(Tail::of_json), start })
     }
 }
 
@@ -172,7 +198,7 @@ mod tests {
         let unnamed = Version { etag: None, ..file.clone() };
         for (file, until) in [(None, None), (Some(file), Some(4)), (Some(unnamed), None)] {
             let tail = Some(Tail::of(&[Bytes::from("x")]));
-            let log = until.map(|_| LogId { identity: "i".to_owned(), tail });
+            let log = until.map(|_| LogId { identity: "i".to_owned(), tail, start: 1 });
             let position = Position {
                 rank: 3,
                 byte: 1,
@@ -189,5 +215,12 @@ mod tests {
         let old = Position { byte: 1, lines: 2, row: 3, ..Position::default() };
         assert_eq!(Position::parse(r#"{"byte":1,"lines":2,"row":3}"#).unwrap(), old);
         assert!(Position::parse(r#"{"byte":1}"#).is_err());
+    }
+
+    #[test]
+    fn a_position_of_a_newer_version_is_refused() {
+        assert!(Position::parse(r#"{"version":1,"byte":1,"lines":2,"row":3}"#).is_ok());
+        let error = Position::parse(r#"{"version":2,"byte":1,"lines":2,"row":3}"#).unwrap_err();
+        assert!(error.to_string().contains("the position in a file: it has version 2"), "{error}");
     }
 }

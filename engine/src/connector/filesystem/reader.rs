@@ -11,7 +11,6 @@ use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
 
 use super::conditions::{Conditions, InFile};
-use super::options::ORDER_COLUMNS;
 use super::options::{OnError, Options};
 use super::partition;
 use super::place::Place;
@@ -19,7 +18,7 @@ use super::position::Position;
 use super::text_content::TextContent;
 use super::text_reader::{CsvLayout, TextFile, TextLayout, TextOrigin, TextRows};
 use crate::connector::{Read, SplitReader};
-use crate::format::{Format, Malformed, ParquetFile, ParquetRows, parse_value};
+use crate::format::{Format, Malformed, ParquetFile, ParquetRows, parse_value, shortened};
 use crate::{Error, Result};
 
 /// How many skipped rows of a file are logged.
@@ -31,6 +30,8 @@ pub(super) struct Wanted<'a> {
     pub(super) table_schema: &'a SchemaRef,
     pub(super) schema: &'a SchemaRef,
     pub(super) conditions: &'a Conditions,
+    /// The names of the columns for the rank, the file and the place of a row, if the table has them.
+    pub(super) order_columns: Option<&'a [String; 3]>,
 }
 
 /// Where each column of a batch comes from.
@@ -78,6 +79,12 @@ pub(super) struct FileParts {
 }
 
 impl FileParts {
+    /// Fails for a record that has passed a limit, without waiting for its end. If malformed rows are
+    /// skipped, it is counted when it ends.
+    pub(super) fn check_unfinished(&self, oversized: Option<Malformed>) -> Result<()> {
+        self.sort_out(oversized.filter(|_| self.on_error == OnError::Fail).as_slice())
+    }
+
     /// Fails because of rows that do not fit, or logs the first of them.
     fn sort_out(&self, malformed: &[Malformed]) -> Result<()> {
         for Malformed { line, reason } in malformed {
@@ -198,7 +205,7 @@ impl FileReader {
                 Ok(found)
             }
             FormatReader::Text(rows) => {
-                let Some(decoded) = rows.read().await? else { return Ok(None) };
+                let Some(decoded) = rows.read(&self.parts).await? else { return Ok(None) };
                 rows.locate(&mut self.position);
                 self.parts.sort_out(&decoded.malformed)?;
                 self.skipped_rows += decoded.malformed.len() as u64;
@@ -274,7 +281,7 @@ fn lacking(
     let null = |field: &FieldRef| {
         let name = field.name();
         if !field.is_nullable() {
-            let names = layout.names.join(", ");
+            let names = shortened(&layout.names.join(", "));
             return Err(Error::Invalid(format!(
                 "'{file}': there is no column '{name}' among {names}, and it is NOT NULL"
             )));
@@ -315,13 +322,10 @@ fn with_order(
     position: &Position,
     wanted: &Wanted<'_>,
 ) -> Vec<(String, ScalarValue)> {
+    let Some(columns) = wanted.order_columns else { return known };
     // Only files that are ranked by their times may have one rank.
     let name = ScalarValue::Utf8View(wanted.options.monitor.is_some().then(|| name.to_owned()));
-    known.extend(ORDER_COLUMNS.map(str::to_owned).into_iter().zip([
-        position.rank.into(),
-        name,
-        ScalarValue::Null,
-    ]));
+    known.extend(columns.iter().cloned().zip([position.rank.into(), name, ScalarValue::Null]));
     known
 }
 
@@ -353,7 +357,7 @@ fn folder_values(
 fn plan(known: &[(String, ScalarValue)], wanted: &Wanted<'_>) -> (Assembly, SchemaRef) {
     let mut in_file = Vec::new();
     let origin = |field: &FieldRef| {
-        if field.name() == ORDER_COLUMNS[2] {
+        if wanted.order_columns.is_some_and(|[.., place]| field.name() == place) {
             return Origin::Place;
         }
         if let Some((_, value)) = known.iter().find(|(name, _)| name == field.name()) {

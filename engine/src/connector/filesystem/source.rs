@@ -7,9 +7,10 @@ use async_trait::async_trait;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
+use super::commit_log::CommitLog;
 use super::conditions::Conditions;
 use super::log_watch::LogWatch;
-use super::options::Options;
+use super::options::{CHANGELOG_MODE, Options};
 use super::pieces::{EndedPiece, FilePieces};
 use super::place::Place;
 use super::position::Position;
@@ -34,6 +35,8 @@ pub struct FilesystemSource {
     table_schema: SchemaRef,
     schema: SchemaRef,
     conditions: Conditions,
+    /// The last three columns of a table of upserts, which say in which order its rows came.
+    order_columns: Option<[String; 3]>,
     limit: Option<u64>,
     has_watermark: bool,
     storage: Storage,
@@ -58,7 +61,11 @@ impl FilesystemSource {
         for field in spec.table_schema.fields() {
             options.format.check_column(field)?;
         }
+        let mode = spec.options.get(CHANGELOG_MODE);
+        let has_upserts = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"));
+        let last = spec.table_schema.fields().last_chunk::<3>().filter(|_| has_upserts);
         Ok(Self {
+            order_columns: last.map(|fields| fields.each_ref().map(|field| field.name().clone())),
             options,
             input,
             table_schema: Arc::clone(&spec.table_schema),
@@ -86,6 +93,7 @@ impl FilesystemSource {
             table_schema: &self.table_schema,
             schema: &self.schema,
             conditions: &self.conditions,
+            order_columns: self.order_columns.as_ref(),
         };
         if let Some(input) = &self.input {
             if *position != Position::default() {
@@ -104,6 +112,14 @@ impl FilesystemSource {
         let file = match &position.log {
             Some(log) => place.find(&path, &log.identity).await?,
             None => place.head(&path).await?,
+        };
+        let file = match file {
+            // A monitored file may be renamed after it was found.
+            None if self.options.monitor.is_some() && position.log.is_none() => {
+                let files = place.files_so_far(&mut CommitLog::default()).await?;
+                files.into_iter().find(|file| position.is_in(file))
+            }
+            file => file,
         };
         let file = file.ok_or_else(|| {
             let name = place.display(&path);
@@ -124,11 +140,24 @@ impl Source for FilesystemSource {
         self.input.is_some()
     }
 
+    fn split_name(&self, id: &str) -> String {
+        if let Some(input) = &self.input {
+            return input.to_string();
+        }
+        let file = self.place().ok().zip(Path::parse(id).ok());
+        file.map_or_else(|| id.to_owned(), |(place, path)| place.display(&path))
+    }
+
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
         if self.options.monitor.is_some() {
             // A log may go on in a file of another identity, which would be in another worker's share.
             let rotates = self.options.follow && !self.place()?.is_remote();
-            return Ok(watch::unknown(self.has_watermark || rotates));
+            let is_one = self.has_watermark || rotates;
+            return Ok(if self.options.follow {
+                watch::unknown(is_one)
+            } else {
+                FolderWatch::unknown(is_one)
+            });
         }
         if self.input.is_some() {
             let position = Position::default().print();

@@ -444,3 +444,21 @@ async fn lines_are_counted_across_positions() {
     assert!(matches!(error, Error::MalformedRow { .. }));
     assert_eq!(error.to_string(), "/t/x.csv:20002: field 1 'n': expected INT, found 'oops'");
 }
+
+#[tokio::test]
+async fn a_line_past_the_limit_is_refused_before_its_end() {
+    let megabyte = |byte: u8| zstd::bulk::compress(&vec![byte; 1 << 20], 1).unwrap();
+    for (format, header, byte, reason) in [
+        ("json", None, b'x', "the line is longer than the limit of 64 MiB"),
+        ("csv", None, b'x', "it is longer than 16 MiB"),
+        ("csv", Some("true"), b',', "the record has more than the limit of 1000000 fields"),
+    ] {
+        // A reader that looked for the end of the line would fail on the damaged end instead.
+        let content = [megabyte(byte).repeat(100), b"damaged".to_vec()].concat();
+        let files = Files::new(&[("t.zst", &content)]);
+        let mut options = vec![("path", "file:///t.zst"), ("format", format)];
+        options.extend(header.map(|header| ("csv.header", header)));
+        let error = files.error(&options, "s STRING").await;
+        assert!(error.starts_with(&format!("/t.zst:1: {reason}")), "{error}");
+    }
+}

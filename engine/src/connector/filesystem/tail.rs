@@ -5,9 +5,6 @@ use serde_json::{Value, json};
 
 use crate::hash::hash_bytes;
 
-/// How many bytes are looked at.
-const BYTES_MAX: usize = 64;
-
 /// The last bytes that were read of a file, by which it is known again when it has grown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Tail {
@@ -16,12 +13,15 @@ pub(super) struct Tail {
 }
 
 impl Tail {
+    /// How many bytes are compared.
+    pub(super) const BYTES_MAX: usize = 64;
+
     /// Takes the end of a text.
     pub(super) fn of<'a>(
         text: impl IntoIterator<Item = &'a Bytes, IntoIter: DoubleEndedIterator>,
     ) -> Self {
         let bytes = text.into_iter().rev().flat_map(|block| block.iter().rev());
-        let mut bytes: Vec<u8> = bytes.take(BYTES_MAX).copied().collect();
+        let mut bytes: Vec<u8> = bytes.take(Self::BYTES_MAX).copied().collect();
         bytes.reverse();
         Self { bytes: bytes.len(), hash: hash_bytes(&bytes) }
     }

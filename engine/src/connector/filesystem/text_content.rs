@@ -1,6 +1,7 @@
 //! The content of a text file from a place on.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 use futures::FutureExt;
@@ -93,6 +94,12 @@ impl TextContent {
         }
         blocks.append(&mut self.blocks);
         Self::new(blocks, self.rest.take(), byte, lines)
+    }
+
+    /// Returns a range of the same file, which begins after `lines` lines and is fetched again.
+    pub(super) fn again(&self, range: Range<u64>, lines: u64) -> Option<Self> {
+        let rest = self.rest.as_ref()?.again(range.clone())?;
+        Some(Self::new(VecDeque::new(), Some(Box::new(rest)), range.start, lines))
     }
 
     /// Returns how much of the file is still to be fetched, in bytes.

@@ -7,20 +7,33 @@ use memchr::memchr_iter;
 
 use super::tail::Tail;
 use super::text_content::TextContent;
-use crate::Result;
 use crate::connector::PieceSize;
 use crate::format::{RECORD_BYTES_MAX, RecordEnds};
+use crate::{Error, Result};
+
+/// Whether a text is a followed log, whose position must stay between two records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Growth {
+    /// It is not followed.
+    Fixed,
+    /// A record without an end is not a part of it yet.
+    Growing,
+    /// It was rotated and is complete.
+    Closed,
+}
 
 /// Reads a text from its beginning to its end, once, and cuts it behind records.
 pub(super) struct TextPieces {
     content: TextContent,
-    /// Whether more is added to the text: a record without an end is no part of it yet.
-    grows: bool,
+    growth: Growth,
     size: PieceSize,
     ends: RecordEnds,
     /// What has been read and not cut off.
     blocks: VecDeque<Bytes>,
     bytes: usize,
+    /// The bytes and lines before these blocks that were dropped, because a record of a log is too long to
+    /// keep in memory.
+    dropped: (u64, u64),
     /// Where the last record ends in it, or the text.
     end: Option<usize>,
     ended: bool,
@@ -32,15 +45,16 @@ pub(super) struct TextPieces {
 }
 
 impl TextPieces {
-    /// Begins with a record. `grows` says that more is added to the text.
+    /// Begins with a record.
     pub(super) fn new(
         content: TextContent,
         ends: RecordEnds,
         size: PieceSize,
-        grows: bool,
+        growth: Growth,
     ) -> Self {
         Self {
-            grows,
+            growth,
+            dropped: (0, 0),
             byte: content.byte(),
             lines: content.lines(),
             content,
@@ -69,20 +83,32 @@ impl TextPieces {
         self.tail
     }
 
-    /// Cuts the next piece off, the first also of a text without content. Where a record does not
-    /// end in time, the piece is all that remains. Dropping the future loses nothing.
+    /// Returns the length so far of the last record of a growing log, if it has no end yet.
+    pub(super) fn unfinished_bytes(&self) -> u64 {
+        if self.ended && self.growth == Growth::Growing {
+            self.dropped.0 + self.bytes as u64
+        } else {
+            0
+        }
+    }
+
+    /// Cuts the next piece off, the first also of a text without content. If a record of a fixed text
+    /// does not end in time, the piece is all that remains. Dropping the future loses nothing.
     pub(super) async fn next(&mut self) -> Result<TextContent> {
         let wanted = self.wanted_bytes();
         // It reads on until there is more than the piece, to know whether it is the last.
         while self.bytes < wanted || self.end.is_none_or(|end| end == self.bytes) {
-            if self.bytes > RECORD_BYTES_MAX && self.end.is_none() {
+            let is_too_long = self.bytes > RECORD_BYTES_MAX && self.end.is_none();
+            if is_too_long && self.growth != Growth::Fixed {
+                self.drop_blocks();
+            } else if is_too_long {
                 self.ended = true;
                 let blocks = std::mem::take(&mut self.blocks);
                 return Ok(self.content.take_behind(blocks, self.byte, self.lines));
             }
             let Some(block) = self.content.block().await? else {
                 self.ended = true;
-                if !self.grows {
+                if self.growth != Growth::Growing {
                     self.end = Some(self.bytes);
                 }
                 break;
@@ -93,7 +119,24 @@ impl TextPieces {
             self.bytes += block.len();
             self.blocks.push_back(block);
         }
-        Ok(self.cut())
+        if self.dropped.0 == 0 || self.end.is_none() {
+            return Ok(self.cut());
+        }
+        let (byte, lines) = self.place();
+        let dropped = std::mem::take(&mut self.dropped);
+        (self.byte, self.lines) = (byte + dropped.0, lines + dropped.1);
+        self.cut();
+        let again = self.content.again(byte..self.byte, lines);
+        again.ok_or_else(|| Error::Internal("a followed log is not a plain file".to_owned()))
+    }
+
+    /// Drops all blocks but the last, which the tail may need.
+    fn drop_blocks(&mut self) {
+        for block in self.blocks.drain(..(self.blocks.len() - 1).max(1)) {
+            self.bytes -= block.len();
+            self.dropped.0 += block.len() as u64;
+            self.dropped.1 += memchr_iter(b'\n', &block).count() as u64;
+        }
     }
 
     /// Returns the size of the next piece.
@@ -144,7 +187,7 @@ mod tests {
     fn cut(content: &[u8], block: usize) -> Vec<(u64, u64, Vec<u8>)> {
         let blocks = content.chunks(block).map(Bytes::copy_from_slice).collect();
         let content = TextContent::new(blocks, None, 0, 0);
-        let mut pieces = TextPieces::new(content, RecordEnds::csv(STYLE), SIZE, false);
+        let mut pieces = TextPieces::new(content, RecordEnds::csv(STYLE), SIZE, Growth::Fixed);
         let mut found = Vec::new();
         while pieces.has_more() {
             let (byte, lines) = pieces.place();

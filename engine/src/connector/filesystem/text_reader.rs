@@ -12,10 +12,12 @@ use super::blocks::Blocks;
 use super::options::Options;
 use super::place::Place;
 use super::position::Position;
+use super::reader::FileParts;
 use super::text_content::TextContent;
 use crate::format::{
-    CsvDecoder, CsvStyle, Decoded, FirstRecord, Format, JsonDecoder, RECORD_BYTES_MAX, RecordEnds,
-    RowDecoder, after_mark, first_record, hint, is_header, names,
+    CsvDecoder, CsvStyle, Decoded, Excess, FirstRecord, Format, JSON_LINE_BYTES_MAX, JsonDecoder,
+    Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, after_mark, first_record, hint, is_header,
+    names,
 };
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
@@ -71,6 +73,15 @@ impl TextLayout {
         })
     }
 
+    /// Returns the record that begins on `line` as malformed if so many bytes pass the limit.
+    pub(super) fn oversized(&self, line: u64, bytes: u64) -> Option<Malformed> {
+        let (limit, excess) = match self.format {
+            TextFormat::Csv { .. } => (RECORD_BYTES_MAX, Excess::CsvBytes),
+            TextFormat::Json => (JSON_LINE_BYTES_MAX, Excess::JsonBytes),
+        };
+        (bytes > limit as u64).then(|| Malformed { line, reason: excess.to_string() })
+    }
+
     /// Returns what finds the ends of records.
     pub(super) fn record_ends(&self) -> RecordEnds {
         match &self.format {
@@ -109,16 +120,20 @@ impl TextFile<'_> {
     /// there is no more, or more than a record may have.
     async fn look<T>(
         &self,
-        until: u64,
+        range: Range<u64>,
         find: impl Fn(&[u8], bool) -> Option<T>,
     ) -> Result<(T, Begin)> {
-        let mut blocks = self.blocks(0..until)?;
+        let mut blocks = self.blocks(range)?;
         let mut content = Vec::new();
         loop {
             let block = blocks.next().await?;
-            content.extend_from_slice(block.as_deref().unwrap_or_default());
+            let (is_first, text) = (content.is_empty(), block.as_deref().unwrap_or_default());
+            content.extend_from_slice(text);
             let ended = block.is_none() || content.len() > RECORD_BYTES_MAX;
-            if let Some(found) = find(&content, ended) {
+            // A long first line is not parsed again for each of its blocks.
+            if (is_first || ended || memchr::memchr2(b'\n', b'\r', text).is_some())
+                && let Some(found) = find(&content, ended)
+            {
                 return Ok((found, (content.into(), blocks)));
             }
         }
@@ -136,7 +151,11 @@ impl TextFile<'_> {
         // The first line may lie before the piece that is read.
         let until = if position.byte == 0 { position.end() } else { u64::MAX };
         let find = |content: &[u8], ended| first_record(content, ended, style);
-        let (first, begin) = self.look(until, find).await?;
+        let (first, begin) = self.look(position.start()..until, find).await?;
+        if let Some(excess) = first.excess.filter(|_| self.options.csv_header == Some(true)) {
+            let location = format!("{}:{}", self.name(), first.line);
+            return Err(Error::MalformedRow { location, reason: excess.to_string() });
+        }
         let names = names(&first.fields, columns);
         let found = || is_header(&names, columns, &in_file);
         let is_header = self.options.csv_header.unwrap_or_else(found);
@@ -174,7 +193,7 @@ impl TextFile<'_> {
         let layout = TextLayout {
             format: TextFormat::Csv { style: style.clone(), names },
             schema: Arc::clone(schema),
-            hint: (!is_header).then_some((first.line, hint)),
+            hint: (!is_header && first.excess.is_none()).then_some((first.line, hint)),
         };
         Ok((layout, self.content(begin, byte, lines, position)?))
     }
@@ -190,7 +209,7 @@ impl TextFile<'_> {
         if position.byte > 0 {
             return Ok((layout, self.content_at(position)?));
         }
-        let (mark, begin) = self.look(position.end(), after_mark).await?;
+        let (mark, begin) = self.look(position.start()..position.end(), after_mark).await?;
         Ok((layout, self.content(begin, mark as u64, 0, position)?))
     }
 
@@ -206,7 +225,8 @@ impl TextFile<'_> {
         if position.byte > 0 {
             return self.content_at(position);
         }
-        let mut content = TextContent::new([looked_at].into(), Some(Box::new(rest)), 0, lines);
+        let rest = Some(Box::new(rest));
+        let mut content = TextContent::new([looked_at].into(), rest, position.start(), lines);
         content.advance(byte as usize);
         Ok(content)
     }
@@ -244,7 +264,7 @@ impl TextRows {
     }
 
     /// Returns the next rows, or `None` at the end. Dropping the future loses nothing.
-    pub(super) async fn read(&mut self) -> Result<Option<Decoded>> {
+    pub(super) async fn read(&mut self, file: &FileParts) -> Result<Option<Decoded>> {
         if self.ended {
             return Ok(None);
         }
@@ -252,7 +272,7 @@ impl TextRows {
         while !self.decoder.is_full() {
             // What has come of a live input is not kept waiting for more.
             let has_rows = self.content.is_live() && self.decoder.line() > begin;
-            let next = if has_rows {
+            let next = if has_rows && !self.decoder.is_inside_record() {
                 let Some(next) = self.content.peek_at_once() else { break };
                 next?
             } else {
@@ -265,6 +285,7 @@ impl TextRows {
             };
             let taken = self.decoder.push(block);
             self.content.advance(taken);
+            file.check_unfinished(self.decoder.oversized())?;
         }
         let mut decoded = self.decoder.take()?;
         if let Some((line, hint)) = &self.layout.hint

@@ -1,14 +1,13 @@
 //! Looks out for new files of a table.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use object_store::ObjectMeta;
 
+use self::taken::TakenFiles;
 use super::commit_log::CommitLog;
 use super::place::Place;
 use super::position::Position;
@@ -16,6 +15,25 @@ use crate::connector::{Split, SplitState, Watch};
 use crate::hash::hash_bytes;
 use crate::time::{ClockRef, Instant, TimestampMs};
 use crate::{Error, Result};
+
+mod taken;
+
+/// Suffixes that upload tools and browsers give to a file until it is complete, in lower case.
+const TEMPORARY_SUFFIXES: [&str; 11] = [
+    "._copying_",
+    ".crdownload",
+    ".download",
+    ".filepart",
+    ".inprogress",
+    ".part",
+    ".partial",
+    ".temp",
+    ".tmp",
+    ".upload",
+    ".uploading",
+];
+/// How long a file with such a suffix must stay unchanged before it is read under that name.
+const TEMPORARY_MS: i64 = 10 * 60 * 1000;
 
 /// What the splits begin with that stand for files which are not known: no path of a file does.
 const UNKNOWN: &str = "/new files/";
@@ -113,54 +131,20 @@ impl Pace {
 /// Looks for files that are not known, one interval after the other.
 ///
 /// A file is taken once it has been left alone for an interval, so that none is read while it is
-/// being copied. After that it must not change.
+/// being copied. After that it must not change, but it may be renamed.
 pub(super) struct FolderWatch {
     place: Place,
     pace: Pace,
     state: Mutex<State>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
-    shares: Vec<Known>,
-    /// What was there at the last look: a hash of each file's version by that of its name.
-    seen: HashMap<u64, u32>,
+    taken: TakenFiles,
+    /// The files of the last look: a hash of each file's version by the hash of its name.
+    seen: HashMap<u64, u64>,
     log: CommitLog,
     has_looked: bool,
-}
-
-/// The files that are known of a share.
-#[derive(Debug)]
-struct Known {
-    share: Share,
-    /// A hash of each file's version, by that of its name. Two names of 100,000 have the same once in
-    /// four billion tables.
-    files: BTreeMap<u64, u32>,
-}
-
-impl Known {
-    fn split(&self) -> Split {
-        let bytes = |(name, version): (&u64, &u32)| {
-            name.to_le_bytes().into_iter().chain(version.to_le_bytes())
-        };
-        let files: Vec<u8> = self.files.iter().flat_map(bytes).collect();
-        self.share.split(BASE64_STANDARD.encode(files))
-    }
-
-    /// Reads what is known of a share.
-    fn new(share: Share, position: &str) -> Result<Self> {
-        let files = BASE64_STANDARD.decode(position).ok().and_then(|files| {
-            let (files, rest) = files.as_chunks::<12>();
-            let file = |bytes: &[u8; 12]| {
-                let (name, version) = bytes.split_first_chunk::<8>()?;
-                let version = version.first_chunk::<4>()?;
-                Some((u64::from_le_bytes(*name), u32::from_le_bytes(*version)))
-            };
-            let files = files.iter().map(file).collect::<Option<_>>();
-            files.filter(|_| rest.is_empty())
-        });
-        Ok(Self { share, files: files.ok_or_else(|| wrong_share(position))? })
-    }
 }
 
 impl std::fmt::Debug for FolderWatch {
@@ -172,11 +156,19 @@ impl std::fmt::Debug for FolderWatch {
 impl FolderWatch {
     /// Looks for the files of those `splits` that stand for unknown ones, and takes them out.
     pub(super) fn new(place: Place, pace: Pace, splits: &mut Vec<SplitState>) -> Result<Self> {
-        let shares = take_shares(splits).into_iter();
-        let shares = shares.map(|(share, known)| Known::new(share, &known));
-        let shares = shares.collect::<Result<_>>()?;
-        let state = Mutex::new(State { shares, ..State::default() });
-        Ok(Self { place, pace, state })
+        let taken = TakenFiles::restore(take_shares(splits))?;
+        let state =
+            State { taken, seen: HashMap::new(), log: CommitLog::default(), has_looked: false };
+        Ok(Self { place, pace, state: Mutex::new(state) })
+    }
+
+    /// Returns the splits that a new job begins with; see [`unknown`].
+    pub(super) fn unknown(is_one: bool) -> Vec<Split> {
+        let position = TakenFiles::none();
+        unknown(is_one)
+            .into_iter()
+            .map(|split| Split { position: position.clone(), ..split })
+            .collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -191,44 +183,55 @@ impl FolderWatch {
         now: Option<TimestampMs>,
     ) -> Result<Vec<(i64, ObjectMeta)>> {
         let state = &mut *self.lock();
-        let mut seen = HashMap::with_capacity(files.len());
+        let name_of = |file: &ObjectMeta| hash_bytes(file.location.as_ref().as_bytes());
+        let seen: HashMap<_, _> = files.iter().map(|it| (name_of(it), version_hash(it))).collect();
+        let vanished = state.taken.vanished(&seen);
         let mut found = Vec::new();
         // Files that are committed are complete.
         let are_committed = !state.log.is_empty();
         for (place, file) in (0..).zip(files) {
-            let name = hash_bytes(file.location.as_ref().as_bytes());
-            let known = state.shares.iter_mut().find(|known| known.share.holds(name));
-            let Some(known) = known else { continue };
-            let version = version_of(&file);
+            let (name, version) = (name_of(&file), version_hash(&file));
             let before = state.seen.get(&name);
-            // Under the name of one that had gone there may be another one.
-            let has_stayed = before.is_some() || !state.has_looked;
-            if !has_stayed && known.files.get(&name) != Some(&version) {
-                known.files.remove(&name);
+            match state.taken.is_unchanged(name, version) {
+                Some(true) => continue,
+                Some(false) if before.is_some() || !state.has_looked => {
+                    return Err(self.changed(&file));
+                }
+                // Another file has the name of one that had gone.
+                Some(false) | None => state.taken.remove(name),
             }
-            let known = known.files.get(&name);
-            if known.is_some_and(|known| *known != version) {
-                return Err(self.changed(&file));
+            // Without an etag, two files of one size and time would pass for one.
+            if file.e_tag.is_some() && vanished.contains(version) {
+                state.taken.insert(name, version);
+                continue;
             }
-            seen.insert(name, version);
-            let left_alone_ms = now.map(|now| now - file.last_modified.timestamp_millis());
-            let is_complete = are_committed
-                || before == Some(&version)
-                || left_alone_ms.is_some_and(|time| time >= self.pace.interval.as_millis() as i64);
-            if known.is_none() && is_complete && file.size > 0 {
-                found.push((
-                    if are_committed { place } else { file.last_modified.timestamp_micros() },
-                    file,
-                ));
+            let is_complete =
+                are_committed || self.is_complete(&file, before == Some(&version), now);
+            if state.taken.is_own(name, version) && is_complete && file.size > 0 {
+                let rank =
+                    if are_committed { place } else { file.last_modified.timestamp_micros() };
+                found.push((rank, file));
             }
         }
         // A directory without any may be a mount that is away.
-        if !seen.is_empty() {
-            state.forget(&seen);
+        if !seen.is_empty() && state.has_looked {
+            // A file stays known for one more look: a listing may miss both names of a renamed file.
+            state.taken.retain(|name| seen.contains_key(&name) || state.seen.contains_key(&name));
         }
         state.seen = seen;
         state.has_looked = true;
         Ok(found)
+    }
+
+    /// Tells whether a file has been left alone for long enough to be read.
+    fn is_complete(&self, file: &ObjectMeta, is_unchanged: bool, now: Option<TimestampMs>) -> bool {
+        let left_alone_ms = now.map(|now| now - file.last_modified.timestamp_millis());
+        let is_older = |ms: i64| left_alone_ms.is_some_and(|time| time >= ms);
+        let suffix = temporary_suffix(file.location.as_ref());
+        // A path that names the suffix asks for such files.
+        let is_upload = suffix.is_some() && suffix != temporary_suffix(self.place.url());
+        (is_unchanged || is_older(self.pace.interval.as_millis() as i64))
+            && (!is_upload || is_older(TEMPORARY_MS))
     }
 
     fn changed(&self, file: &ObjectMeta) -> Error {
@@ -240,16 +243,9 @@ impl FolderWatch {
     }
 }
 
-impl State {
-    /// Forgets the files that are neither there now nor were at the last look.
-    fn forget(&mut self, now: &HashMap<u64, u32>) {
-        let (seen, is_new) = (&self.seen, !self.has_looked);
-        for known in &mut self.shares {
-            known
-                .files
-                .retain(|name, _| is_new || now.contains_key(name) || seen.contains_key(name));
-        }
-    }
+fn temporary_suffix(path: &str) -> Option<&'static str> {
+    let suffix = &path[path.rfind('.')?..];
+    TEMPORARY_SUFFIXES.into_iter().find(|it| it.eq_ignore_ascii_case(suffix))
 }
 
 /// Sorts files by the times when they were written, then by name.
@@ -260,13 +256,17 @@ pub(super) fn sort_by_time(files: &mut [ObjectMeta]) {
     });
 }
 
-/// Returns a hash of what changes with a file's content.
-pub(super) fn version_of(file: &ObjectMeta) -> u32 {
-    let hash = match &file.e_tag {
+/// Returns a hash that changes with a file's content. A local file keeps it when it is renamed.
+fn version_hash(file: &ObjectMeta) -> u64 {
+    match &file.e_tag {
         Some(etag) => hash_bytes(etag.as_bytes()),
         None => hash_bytes(format!("{} {}", file.size, file.last_modified).as_bytes()),
-    };
-    hash as u32
+    }
+}
+
+/// Returns the lower half of that hash.
+pub(super) fn version_of(file: &ObjectMeta) -> u32 {
+    version_hash(file) as u32
 }
 
 #[async_trait]
@@ -291,9 +291,8 @@ impl Watch for FolderWatch {
         let state = &mut *self.lock();
         for split in found {
             let name = hash_bytes(split.id.as_bytes());
-            let known = state.shares.iter_mut().find(|known| known.share.holds(name));
-            if let (Some(known), Some(version)) = (known, state.seen.get(&name)) {
-                known.files.insert(name, *version);
+            if let Some(version) = state.seen.get(&name) {
+                state.taken.insert(name, *version);
             }
         }
     }
@@ -305,6 +304,6 @@ impl Watch for FolderWatch {
     fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}
 
     fn splits(&self) -> Vec<Split> {
-        self.lock().shares.iter().map(Known::split).collect()
+        self.lock().taken.splits()
     }
 }

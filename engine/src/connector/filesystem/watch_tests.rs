@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
 use super::place::Place;
-use super::source_tests::{Files, write};
-use super::watch::{FolderWatch, Pace, unknown};
+use super::source_tests::{Files, read_split, write};
+use super::watch::{FolderWatch, Pace, unknown, version_of};
 use crate::connector::{Split, SplitState, Watch};
+use crate::hash::hash_bytes;
 use crate::storage::Storage;
 use crate::time::{Clock, Instant, SimulatedClock, TimestampMs};
 
@@ -166,4 +169,88 @@ async fn a_directory_that_was_away_is_not_read_again() {
     std::fs::rename(away, watched.path("")).unwrap();
     watched.write("b", "22\n");
     assert_eq!(watched.look().await, ["b"]);
+}
+
+#[tokio::test]
+async fn a_file_that_is_renamed_is_not_read_again() {
+    for begin in [unknown(false), FolderWatch::unknown(false)] {
+        let watched = Watched::new(Files::new(&[("t/a.new", b"1\n")]), LATER, begin);
+        assert_eq!(watched.look().await, ["a.new"]);
+        std::fs::rename(watched.path("a.new"), watched.path("a.csv")).unwrap();
+        watched.write("b.csv", "1\n");
+        assert_eq!(watched.look().await, ["b.csv"]);
+        let known = watched.watch.splits();
+        std::fs::rename(watched.path("a.csv"), watched.path("done.csv")).unwrap();
+        let restored = Watched::new(watched.files, LATER, known);
+        for _ in 0..3 {
+            assert!(restored.look().await.is_empty());
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_renamed_file_stays_with_the_worker_that_took_it() {
+    let mut files = Files::new(&[]);
+    let names = || (0..20).map(|number| format!("t/{number}.new"));
+    names().for_each(|name| write(files.directory.path(), &name, b"1\n"));
+    let mut workers: Vec<_> = FolderWatch::unknown(false).chunks(8).map(<[_]>::to_vec).collect();
+    let mut found = 0;
+    for round in 0..2 {
+        for splits in &mut workers {
+            let watched = Watched::new(files, LATER, splits.clone());
+            found += watched.look().await.len();
+            (*splits, files) = (watched.watch.splits(), watched.files);
+        }
+        assert_eq!(found, 20, "round {round}");
+        for path in names().map(|name| files.directory.path().join(name)).filter(|_| round == 0) {
+            std::fs::rename(&path, path.with_extension("csv")).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_upload_that_pauses_under_a_temporary_name_is_read_when_it_is_complete() {
+    let files = Files::new(&[("t/a.csv.part", b"1\n"), ("t/old.TMP", b"1\n")]);
+    let watched = Watched::new(files, 1_000_000, FolderWatch::unknown(false));
+    modify(&watched.path("a.csv.part"), 990);
+    modify(&watched.path("old.TMP"), 402);
+    assert!(watched.look().await.is_empty());
+    assert_eq!(watched.look().await, ["old.TMP"], "ten minutes have passed");
+    watched.write("a.csv.part", "1\n2\n");
+    modify(&watched.path("a.csv.part"), 1001);
+    std::fs::rename(watched.path("a.csv.part"), watched.path("a.csv")).unwrap();
+    assert_eq!(watched.look().await, ["a.csv"]);
+}
+
+#[tokio::test]
+async fn a_file_that_is_renamed_before_it_is_opened_is_read() {
+    let watched = Watched::new(Files::new(&[("t/a.new", b"1\n")]), LATER, unknown(true));
+    let found = watched.watch.look().await.unwrap();
+    std::fs::rename(watched.path("a.new"), watched.path("a.csv")).unwrap();
+    let options = [("path", "file:///t"), ("format", "csv"), ("source.monitor-interval", "1 s")];
+    let source = watched.files.source(&options, "n INT", "n INT");
+    assert_eq!(read_split(&source, &found[0]).await.unwrap(), ["1"]);
+}
+
+#[tokio::test]
+async fn a_list_of_version_1_is_resumed_and_a_newer_one_is_refused() {
+    let files = Files::new(&[("t/a", b"1\n"), ("t/b", b"1\n")]);
+    let place = Place::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
+    let place = place.unwrap();
+    // The version of a file has its inode, so these bytes cannot be a constant.
+    let (name, version) = (hash_bytes(b"t/a"), version_of(&place.files().await.unwrap()[0]));
+    let known = BASE64_STANDARD.encode([&name.to_le_bytes()[..], &version.to_le_bytes()].concat());
+    let share = |number: u64| Split {
+        id: format!("/new files/{number} of 16"),
+        position: if name % 16 == number { known.clone() } else { String::new() },
+    };
+    let old: Vec<_> = (0..16).map(share).collect();
+    let watched = Watched::new(files, LATER, old.clone());
+    assert_eq!(watched.watch.splits(), old);
+    assert_eq!(watched.look().await, ["b"]);
+
+    let newer = Split { position: r#"{"version":3}"#.to_owned(), ..share(0) };
+    let pace = Pace::new(watched.clock, SECOND);
+    let error = FolderWatch::new(place, pace, &mut vec![SplitState::unread(newer)]).unwrap_err();
+    assert!(error.to_string().contains("the list of monitored files: it has version 3"), "{error}");
 }

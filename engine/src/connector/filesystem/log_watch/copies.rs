@@ -2,20 +2,26 @@
 
 use object_store::ObjectMeta;
 
+use super::missed::Rotations;
+use super::names::originals;
 use super::{CLOSED_AFTER, Log, LogWatch, Seen, sort_by_time, version_of};
 use crate::Result;
 use crate::time::TimestampMs;
 
 impl LogWatch {
     /// Where a log no longer has what was read of it and a copy has, goes on in that. The log is a new file then.
-    pub(super) async fn follow_copy(&self, file: &ObjectMeta) -> Result<()> {
+    pub(super) async fn follow_copy(
+        &self,
+        file: &ObjectMeta,
+        rotations: &mut Rotations,
+    ) -> Result<()> {
         let has_changed = |log: &Log| !log.is_being_cut && log.version != Some(version_of(file));
         let Some(log) = self.log_of(file).filter(has_changed) else { return Ok(()) };
         if self.is_intact(file, &log).await? {
             return Ok(());
         }
         let mut copies = self.place.beside(&file.location).await?;
-        copies.retain(|copy| originals(copy).any(|path| path == log.path));
+        copies.retain(|copy| originals(copy.location.as_ref()).any(|path| path == log.path));
         sort_by_time(&mut copies);
         for copy in copies.iter().rev() {
             let is_older = match self.log_of(copy) {
@@ -25,6 +31,7 @@ impl LogWatch {
             if !is_older
                 && matches!(self.look_into(copy, &log.position).await?, Seen::NoLine | Seen::Lines)
             {
+                rotations.note(&log);
                 self.move_log(&self.place.identity_of(file), log, copy);
                 break;
             }
@@ -37,21 +44,15 @@ impl LogWatch {
         let age_ms = now.map_or(0, |now| now.abs_diff(file.last_modified.timestamp_millis()));
         u128::from(age_ms) < CLOSED_AFTER.as_millis()
             && self.log_of(file).is_none()
-            && originals(file).any(|path| self.lock().logs.values().any(|log| log.path == path))
+            && originals(file.location.as_ref())
+                .any(|path| self.lock().logs.values().any(|log| log.path == path))
     }
 
-    fn log_of(&self, file: &ObjectMeta) -> Option<Log> {
+    pub(super) fn log_of(&self, file: &ObjectMeta) -> Option<Log> {
         self.lock().logs.get(&self.place.identity_of(file)).cloned()
     }
 
-    async fn is_intact(&self, file: &ObjectMeta, log: &Log) -> Result<bool> {
+    pub(super) async fn is_intact(&self, file: &ObjectMeta, log: &Log) -> Result<bool> {
         Ok(!matches!(self.look_into(file, &log.position).await?, Seen::Changed))
     }
-}
-
-/// Returns the paths that a file's extends by a number or a date: `app.log` of `app.log.1` and `app.log-2024-01-31`.
-fn originals(file: &ObjectMeta) -> impl Iterator<Item = &str> {
-    let path = file.location.as_ref();
-    let stem = path.trim_end_matches(|it: char| it.is_ascii_digit() || ".-".contains(it)).len();
-    path[stem..].match_indices(['.', '-']).map(move |(at, _)| &path[..stem + at])
 }

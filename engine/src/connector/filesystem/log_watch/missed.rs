@@ -1,0 +1,88 @@
+//! Rotated files that were never seen under the followed name.
+//!
+//! A log that is rotated twice between two looks leaves such a file. So does an empty log that gets a
+//! line and is copied and truncated before the next look.
+
+use std::collections::BTreeMap;
+
+use object_store::ObjectMeta;
+use object_store::path::Path;
+
+use super::names::{directory_of, is_rotation, sequence_of};
+use super::{Log, LogId, LogWatch, Position, Seen, Tail, version_of};
+use crate::Result;
+
+/// The sequences that may have been rotated, each with the time in microseconds up to which its files
+/// are accounted for.
+#[derive(Debug, Default)]
+pub(super) struct Rotations(BTreeMap<String, i64>);
+
+impl Rotations {
+    pub(super) fn note(&mut self, log: &Log) {
+        // Old checkpoints have no rank.
+        if log.position.rank > 0 {
+            let since = self.0.entry(log.sequence.clone()).or_insert(i64::MAX);
+            *since = log.position.rank.min(*since);
+        }
+    }
+}
+
+impl LogWatch {
+    /// Follows the rotated files of these sequences that are newer than what was read, and returns them.
+    pub(super) async fn adopt_missed(&self, rotations: &Rotations) -> Result<Vec<ObjectMeta>> {
+        let directories: BTreeMap<_, _> =
+            rotations.0.keys().map(|path| (directory_of(path), path)).collect();
+        let mut sequences: BTreeMap<&String, Vec<ObjectMeta>> = BTreeMap::new();
+        for path in directories.into_values() {
+            let Ok(path) = Path::parse(path) else { continue };
+            for file in self.place.beside(&path).await? {
+                let rotated = rotations.0.get_key_value(sequence_of(file.location.as_ref()));
+                if let Some((sequence, _)) = rotated {
+                    sequences.entry(sequence).or_default().push(file);
+                }
+            }
+        }
+        let mut adopted = Vec::new();
+        for (sequence, files) in sequences {
+            for file in &files {
+                let identity = self.place.identity_of(file);
+                if file.last_modified.timestamp_micros() > rotations.0[sequence]
+                    && is_rotation(file.location.as_ref())
+                    && self.is_own(&identity)
+                    && self.has_unread_content(file).await?
+                    && !self.is_duplicate(file, &files).await?
+                {
+                    let log = self.unread(file);
+                    self.lock().logs.insert(identity, log);
+                    adopted.push(file.clone());
+                }
+            }
+        }
+        Ok(adopted)
+    }
+
+    /// Tells whether a file is unknown, or a known copy that the next copy has overwritten.
+    async fn has_unread_content(&self, file: &ObjectMeta) -> Result<bool> {
+        let Some(log) = self.log_of(file) else { return Ok(file.size > 0) };
+        let has_changed = !log.is_being_cut && log.version != Some(version_of(file));
+        Ok(has_changed && !self.is_intact(file, &log).await?)
+    }
+
+    /// Tells whether a followed file begins with the content of `file`, as a log does that has been
+    /// copied and not yet truncated.
+    async fn is_duplicate(&self, file: &ObjectMeta, sequence: &[ObjectMeta]) -> Result<bool> {
+        let end = file.size.saturating_sub(Tail::BYTES_MAX as u64)..file.size;
+        let Some(end) = self.read(&mut file.clone(), end).await? else { return Ok(true) };
+        let log = LogId { identity: String::new(), tail: Some(Tail::of(&[end])), start: 0 };
+        let end = Position { byte: file.size, log: Some(log), ..Position::default() };
+        for other in sequence {
+            if other.location != file.location
+                && self.log_of(other).is_some()
+                && matches!(self.look_into(other, &end).await?, Seen::NoLine | Seen::Lines)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
