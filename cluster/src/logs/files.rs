@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use super::background::Background;
 use super::format::LineFormat;
@@ -27,6 +27,8 @@ const NAMELESS_TIME: Duration = Duration::from_mins(5);
 const BEGINNING_BYTES: u64 = 256;
 /// Where positions are kept.
 const MARKS: &str = "followed";
+/// The newest version of that file that this release reads. Later versions begin with a line `version N`.
+const MARKS_VERSION: u64 = 1;
 
 /// Files of another service.
 #[derive(Debug, Clone)]
@@ -45,7 +47,7 @@ impl Follower {
     /// Follows files by their names. Positions are kept in a directory.
     ///
     /// # Errors
-    /// Where no thread can be started.
+    /// If no thread can be started, or a newer release has written the positions.
     pub(crate) fn start(
         patterns: Vec<LogFiles>,
         directory: &Path,
@@ -55,6 +57,7 @@ impl Follower {
         if patterns.is_empty() || !queue.is_fed() {
             return Ok(Self(None));
         }
+        check_version(directory)?;
         let mut files = Files::new(patterns, directory);
         let follow = move |is_over: &AtomicBool| {
             let mut kept = None;
@@ -70,6 +73,22 @@ impl Follower {
             }
         };
         Background::start("log files", follow).map(|thread| Self(Some(thread)))
+    }
+}
+
+/// Refuses positions that a newer release has written.
+fn check_version(directory: &Path) -> io::Result<()> {
+    let path = directory.join(MARKS);
+    let text = fs::read_to_string(&path).unwrap_or_default();
+    let version =
+        text.lines().next().and_then(|line| line.strip_prefix("version ")?.parse::<u64>().ok());
+    match version.filter(|version| *version > MARKS_VERSION) {
+        Some(version) => Err(io::Error::other(format!(
+            "the positions of log files in '{}' have version {version}, and this release reads up \
+             to version {MARKS_VERSION}: use a newer release, or remove the file",
+            path.display()
+        ))),
+        None => Ok(()),
     }
 }
 
@@ -138,11 +157,15 @@ impl Files {
             file.nameless.is_none_or(|since| since.elapsed() < NAMELESS_TIME)
         });
         // The end of a file that was rotated comes before the beginning of the next.
+        let open: BTreeSet<_> = self.open.keys().copied().collect();
         let mut files: Vec<_> = self.open.values_mut().collect();
-        files.sort_by_key(|file| file.opened);
+        files.sort_by_key(|file| (file.nameless.is_none(), file.opened));
         for file in files {
             // What cannot be read now is tried again.
-            let _ = file.read(now_us, queue);
+            let is_at_end = file.read(now_us, queue, &open).unwrap_or(true);
+            if !is_at_end && file.nameless.is_some() {
+                break;
+            }
         }
     }
 
@@ -152,11 +175,14 @@ impl Files {
         let beside = |files: &LogFiles| {
             found(&LogFiles { pattern: files.pattern.with_file_name("*"), ..files.clone() })
         };
-        for (path, format) in self.patterns.iter().flat_map(beside).collect::<Vec<_>>() {
+        let mut files: Vec<_> = self.patterns.iter().flat_map(beside).collect();
+        files.sort_by_cached_key(|(path, _)| fs::metadata(path).and_then(|it| it.modified()).ok());
+        for (path, format) in files {
             if let Ok(metadata) = fs::metadata(&path)
                 && let Some(mark) = marks.get(&(metadata.dev(), metadata.ino()))
                 && metadata.is_file()
-                && mark.position > 0
+                // An empty log has no checksum, and another file may have got its inode.
+                && (mark.position > 0 || self.is_rotated_log(&path))
                 && File::open(&path)
                     .and_then(|file| beginning(&file, mark.position))
                     .is_ok_and(|found| found == mark.beginning)
@@ -165,6 +191,16 @@ impl Files {
                 let _ = self.follow(&path, &metadata, format);
             }
         }
+    }
+
+    /// Tells whether a path is that of a followed log with a number or a date added.
+    fn is_rotated_log(&self, path: &Path) -> bool {
+        let Some(original) = original_of(path) else { return false };
+        let matches = |files: &LogFiles| {
+            glob::Pattern::new(&files.pattern.to_string_lossy())
+                .is_ok_and(|it| it.matches(original))
+        };
+        self.patterns.iter().any(matches)
     }
 
     /// Opens a file unless it is open.
@@ -195,6 +231,9 @@ impl Files {
         let followed = Followed {
             path,
             beginning: beginning(&file, position)?,
+            // A position from an earlier process is at the end of a line.
+            is_after_text: position > 0 && (self.marks.is_some() || !is_hole(&file, position)),
+            modified: metadata.modified()?,
             file,
             position,
             format,
@@ -233,6 +272,20 @@ fn beginning(file: &File, position: u64) -> io::Result<u32> {
     }
 }
 
+/// Tells whether the byte before a position is NUL, as in a file that was truncated and then written at
+/// its old offset.
+fn is_hole(file: &File, position: u64) -> bool {
+    let mut byte = [1];
+    position > 0 && file.read_exact_at(&mut byte, position - 1).is_ok() && byte == [0]
+}
+
+/// Returns the path without the number or date that rotation has added, if it has one.
+fn original_of(path: &Path) -> Option<&str> {
+    let path = path.to_str()?;
+    let stem = path.trim_end_matches(|it: char| it.is_ascii_digit() || ".-".contains(it)).len();
+    Some(&path[..stem + path[stem..].find(['.', '-'])?])
+}
+
 #[derive(Debug)]
 struct Followed {
     path: PathBuf,
@@ -243,6 +296,10 @@ struct Followed {
     position: u64,
     /// As in a [`Mark`].
     beginning: u32,
+    /// Whether the byte before the position was not NUL. A checksum of NUL bytes survives a truncation.
+    is_after_text: bool,
+    /// Its modification time at the last look.
+    modified: SystemTime,
     format: LineFormat,
     line: LineBuffer,
     /// Since when it has no name that is looked for.
@@ -252,6 +309,29 @@ struct Followed {
 impl Followed {
     fn begin_anew(&mut self) {
         (self.position, self.beginning, self.line) = (0, 0, LineBuffer::default());
+        self.is_after_text = false;
+    }
+
+    /// Tells whether a file has what was read so far.
+    fn is_read_from(&self, file: &File) -> io::Result<bool> {
+        Ok(file.metadata()?.len() >= self.position
+            && beginning(file, self.position)? == self.beginning
+            && !(self.is_after_text && is_hole(file, self.position)))
+    }
+
+    /// Looks for a copy that was made since the last look, when the log was empty, and whose lines the
+    /// log no longer has.
+    fn find_copy_of_unread(&self, open: &BTreeSet<Inode>) -> Option<File> {
+        fs::read_dir(self.path.parent()?).ok()?.flatten().find_map(|entry| {
+            let (path, found) = (entry.path(), entry.metadata().ok()?);
+            let is_new_copy = original_of(&path).is_some_and(|it| self.path == Path::new(it))
+                && found.is_file()
+                && found.modified().ok()? > self.modified
+                && !open.contains(&(found.dev(), found.ino()));
+            let copy = is_new_copy.then(|| File::open(path).ok())??;
+            let checksum = |file| beginning(file, found.len()).ok();
+            (checksum(&copy) != checksum(&self.file)).then_some(copy)
+        })
     }
 
     /// Looks for the newest file beside it whose name and content begin as its own did.
@@ -259,37 +339,42 @@ impl Followed {
         let stem = self.path.file_stem()?.as_encoded_bytes();
         let copies = fs::read_dir(self.path.parent()?).ok()?.flatten().filter_map(|entry| {
             let is_named = entry.file_name().as_encoded_bytes().starts_with(stem);
-            let found = entry
-                .metadata()
-                .ok()
-                .filter(|it| is_named && it.is_file() && it.len() >= self.position)?;
+            let found = entry.metadata().ok().filter(|it| is_named && it.is_file())?;
             let copy = File::open(entry.path()).ok()?;
-            (beginning(&copy, self.position).ok()? == self.beginning)
-                .then_some((found.modified().ok()?, copy))
+            self.is_read_from(&copy).ok()?.then_some((found.modified().ok()?, copy))
         });
         copies.max_by_key(|(modified, _)| *modified).map(|(_, copy)| copy)
     }
 
-    fn read(&mut self, now_us: fn() -> i64, queue: &Queue) -> io::Result<()> {
-        let is_shorter = self.file.metadata()?.len() < self.position;
-        if self.copy.is_none()
-            && (is_shorter || beginning(&self.file, self.position)? != self.beginning)
-        {
+    /// Reads while the queue has room, and tells whether it has reached the end. `open` are all followed files.
+    fn read(
+        &mut self,
+        now_us: fn() -> i64,
+        queue: &Queue,
+        open: &BTreeSet<Inode>,
+    ) -> io::Result<bool> {
+        let modified = self.file.metadata()?.modified()?;
+        if self.copy.is_none() && !self.is_read_from(&self.file)? {
             self.copy = self.find_copy();
             if self.copy.is_none() {
                 self.begin_anew();
             }
+        } else if self.copy.is_none() && self.position == 0 && modified != self.modified {
+            self.copy = self.find_copy_of_unread(open);
         }
+        self.modified = modified;
         let mut bytes = vec![0; 64 << 10];
         while queue.has_room() {
             let length =
                 self.copy.as_ref().unwrap_or(&self.file).read_at(&mut bytes, self.position)?;
             if length == 0 {
                 if self.copy.take().is_none() {
-                    break;
+                    return Ok(true);
                 }
                 self.begin_anew();
+                continue;
             }
+            self.is_after_text = bytes[length - 1] != 0;
             let first = BEGINNING_BYTES.saturating_sub(self.position) as usize;
             self.beginning = crc32c::crc32c_append(self.beginning, &bytes[..first.min(length)]);
             self.position += length as u64;
@@ -298,7 +383,7 @@ impl Followed {
                 queue.offer(self.format.record(line, &file, now_us()));
             });
         }
-        Ok(())
+        Ok(false)
     }
 }
 
@@ -391,5 +476,54 @@ mod tests {
             long.ends_with("a… (3080192 bytes more)") && short == "2001 ERROR b\u{1}",
             "{short}"
         );
+    }
+
+    #[test]
+    fn the_hole_that_truncation_leaves_is_skipped() {
+        let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = logs.path().join("a.log");
+        let mut files = Files::new(text(path.clone()), kept.path());
+        assert_eq!(news(&mut files), "");
+        let mut writer = File::create(&path).unwrap();
+        writeln!(writer, "{}", "a".repeat(2 << 20)).unwrap();
+        assert!(news(&mut files).starts_with("aaa"));
+        for copy in ["a.log.1", "a.log.2"] {
+            writeln!(writer, "before {copy}").unwrap();
+            fs::copy(&path, logs.path().join(copy)).unwrap();
+            writer.set_len(0).unwrap();
+            writeln!(writer, "after").unwrap();
+            assert_eq!(news(&mut files), format!("before {copy}|after"));
+        }
+    }
+
+    #[test]
+    fn a_log_that_was_empty_is_read_after_its_rotation() {
+        let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = logs.path().join("a.log");
+        let create = || File::create(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        let start = || Files::new(text(path.clone()), kept.path());
+        create();
+        let mut files = start();
+        assert_eq!(news(&mut files), "");
+        append(&path, "copied\n");
+        fs::copy(&path, logs.path().join("a.log.1")).unwrap();
+        File::create(&path).unwrap();
+        assert_eq!(news(&mut files), "copied");
+        files.keep();
+        drop(files);
+        append(&path, "renamed\n");
+        fs::rename(&path, logs.path().join("a.log.1")).unwrap();
+        append(&path, "next\n");
+        assert_eq!(news(&mut start()), "renamed|next");
+    }
+
+    #[test]
+    fn positions_of_a_newer_version_are_refused() {
+        let kept = tempfile::tempdir().unwrap();
+        fs::write(kept.path().join(MARKS), "1 2 3 4\n").unwrap();
+        check_version(kept.path()).unwrap();
+        fs::write(kept.path().join(MARKS), "version 2\n").unwrap();
+        let error = check_version(kept.path()).unwrap_err().to_string();
+        assert!(error.contains("followed' have version 2"), "{error}");
     }
 }

@@ -84,7 +84,7 @@ async fn import_file(
         if count == 0 && COMPRESSED.iter().any(|mark| block.starts_with(mark)) {
             return Err(CliError::new(format!("{name} is compressed: import <(zcat {name})")));
         }
-        let lacks_end = length == 0 && buffer.waiting_bytes() > 0;
+        let lacks_end = length == 0 && buffer.has_text();
         buffer.push(if lacks_end { b"\n" } else { &block[..length] }, |line| {
             let line = record_to_wire(&format.record(line, &name, SystemClock::now_us()));
             (waiting_bytes, count) = (waiting_bytes + line.encoded_len(), count + 1);
