@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rainstorm_engine::state::Counts;
-use rainstorm_engine::time::TimestampMs;
+use rainstorm_engine::time::{Instant, TimestampMs};
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_proto::client;
 use rainstorm_proto::master::{Progress, SnapshotReport};
@@ -13,6 +13,7 @@ use rainstorm_proto::worker as wire;
 use tokio::sync::{mpsc, watch};
 
 use super::convert::{self, SharedGraph};
+use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
 use crate::job::{Failure, JobState, Message, WorkerId};
 use crate::logs::EVENTS;
@@ -73,6 +74,7 @@ struct Seen {
     restart_causes: VecDeque<String>,
     /// The last checkpoints, oldest first.
     checkpoints: VecDeque<client::Checkpoint>,
+    late_row_warnings: LateRowWarnings,
 }
 
 impl Seen {
@@ -357,6 +359,17 @@ impl Job {
         self.seen().tasks.extend(tasks.into_iter().map(|task| ((task.stage, task.subtask), task)));
     }
 
+    /// Logs a warning if more rows were dropped for being late, unless it has just done so.
+    pub(super) fn warn_of_late_rows(&self, now: Instant) {
+        let late_rows = self.progress().late_rows;
+        let mut seen = self.seen();
+        if seen.late_row_warnings.is_due(late_rows, now) {
+            let mut text = vec!["late rows are dropped".to_owned()];
+            text.extend(late_rows::explain(&late_rows::by_table(seen.tasks.values())));
+            tracing::warn!(job_id = %self.id, late_rows, "{}", text.join("; "));
+        }
+    }
+
     /// Returns what was last reported of each task.
     pub(super) fn tasks(&self) -> Vec<TaskMeasures> {
         self.seen().tasks.values().cloned().collect()
@@ -406,7 +419,13 @@ impl Job {
         let failed = failed.filter(|last| !state.is_end() && last.error != INTERRUPTED);
         let failed = failed.map(|last| format!("checkpoint {} failed: {}", last.epoch, last.error));
         let waits = seen.waits(state).then(|| "waiting for a worker".to_owned());
+        let mut watermarks = late_rows::by_table(seen.tasks.values());
+        if state.is_end() {
+            watermarks.iter_mut().for_each(|watermark| watermark.held_by = None);
+        }
         client::Job {
+            late_rows: progress.late_rows,
+            watermarks,
             id: self.id.as_str().to_owned(),
             name: self.script.clone(),
             state: state.name().to_owned(),

@@ -30,6 +30,7 @@ mod job;
 mod job_names;
 mod jobs;
 mod lane;
+pub(crate) mod late_rows;
 mod past_jobs;
 mod plan_script;
 mod planning;

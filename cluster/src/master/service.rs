@@ -28,7 +28,8 @@ impl MasterService for WorkerFacing {
         let attempt =
             request.attempt.ok_or_else(|| Status::invalid_argument("a report without a job"))?;
         let id = (Generation(attempt.generation), Attempt(attempt.attempt));
-        let jobs = &leading(&self.0)?.jobs;
+        let master = leading(&self.0)?;
+        let jobs = &master.jobs;
         // Before the job is looked at: it may be adopted in between.
         let is_open =
             attempt.leader_epoch > jobs.leader_epoch() || jobs.may_be_adopted(&attempt.job_id);
@@ -45,6 +46,7 @@ impl MasterService for WorkerFacing {
             job.progressed(worker.clone(), progress);
         }
         job.measured(request.tasks);
+        job.warn_of_late_rows(master.node.clock.instant());
         match &request.report {
             Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(snapshot),
             Some(Report::Failed(failed)) if let Some(peer) = &failed.unreachable => {

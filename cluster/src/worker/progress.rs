@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rainstorm_engine::graph::{JobGraph, Stage};
 use rainstorm_engine::state::Counts;
-use rainstorm_engine::task::{Activity, Meter, TaskId, TaskMetrics};
+use rainstorm_engine::task::{self, Activity, Meter, TaskId, TaskMetrics};
 use rainstorm_proto::master::Progress;
-use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
+use rainstorm_proto::monitor::{OperatorMeasures, SplitWatermark, TableWatermark, TaskMeasures};
 
 /// Adds up the counters of tasks.
 pub(super) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetrics>>) -> Progress {
@@ -69,7 +69,22 @@ pub(super) fn measures(
         operators: stage.operator_names().zip(metrics.meters(stage)).map(of_operator).collect(),
         rows_in,
         rows_out,
+        watermark: table_watermark(stage, metrics),
     }
+}
+
+fn table_watermark(stage: &Stage, metrics: &TaskMetrics) -> Option<TableWatermark> {
+    let source = stage.source.as_ref().filter(|source| source.watermark.is_some())?;
+    let splits = metrics.watermark_splits();
+    let to_wire = |split: task::SplitWatermark| SplitWatermark {
+        watermark_ms: Some(split.watermark).filter(|ms| *ms > i64::MIN),
+        split: split.split,
+    };
+    Some(TableWatermark {
+        table: source.table.clone(),
+        advanced_by: splits.advanced_by.map(to_wire),
+        held_by: splits.held_by.map(to_wire),
+    })
 }
 
 fn of_operator((name, meter): (&str, &Meter)) -> OperatorMeasures {

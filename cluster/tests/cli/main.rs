@@ -8,6 +8,7 @@ mod conformance;
 mod faults;
 mod files;
 mod keys;
+mod late_rows;
 mod log_faults;
 mod logs;
 mod master;

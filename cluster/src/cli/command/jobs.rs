@@ -13,6 +13,7 @@ use rainstorm_proto::client::{
     CancelJobRequest, Checkpoint, Job, ListJobsRequest, RemoveJobsRequest, RemoveSavepointRequest,
     SavepointRequest,
 };
+use rainstorm_proto::monitor::{SplitWatermark, TableWatermark};
 
 use super::logs::logs;
 use super::script::show_script;
@@ -23,6 +24,7 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_running;
+use crate::master::late_rows::explain;
 
 /// Lists jobs, newest first, tells more of one, or removes what is kept of one.
 pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
@@ -90,6 +92,9 @@ fn tell(job: &Job, format: Format) -> Result<()> {
         return write_pages(&show_batch(&all, format)?);
     }
     let mut text = show_batch(&brief(&all).map_err(failed)?, format)?;
+    for sentence in explain(&job.watermarks) {
+        text.extend(format!("{sentence}\n").bytes());
+    }
     if job.restarts > 0 {
         let times =
             if job.restarts == 1 { "once".to_owned() } else { format!("{} times", job.restarts) };
@@ -156,6 +161,13 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
     let number = |of: fn(&Job) -> u64| -> ArrayRef {
         Arc::new(jobs.iter().map(|job| Some(of(job))).collect::<UInt64Array>())
     };
+    let splits = |of: fn(&TableWatermark) -> Option<&SplitWatermark>| -> ArrayRef {
+        let names = |job: &Job| {
+            let names = job.watermarks.iter().filter_map(of).map(|it| it.split.as_str());
+            Some(names.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
+        };
+        Arc::new(jobs.iter().map(names).collect::<StringArray>())
+    };
     let timestamp = DataType::Timestamp(TimeUnit::Millisecond, None);
     let columns = [
         ("job", DataType::Utf8, text(|job| &job.id)),
@@ -171,6 +183,9 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
         ("attempt", DataType::UInt64, number(|job| u64::from(job.attempt))),
         ("restarts", DataType::UInt64, number(|job| u64::from(job.restarts))),
         ("error", DataType::Utf8, text(|job| &job.error)),
+        ("late_rows", DataType::UInt64, number(|job| job.late_rows)),
+        ("watermark_advanced_by", DataType::Utf8, splits(|it| it.advanced_by.as_ref())),
+        ("watermark_held_by", DataType::Utf8, splits(|it| it.held_by.as_ref())),
     ];
     let fields = columns.iter().map(|(name, kind, _)| Field::new(*name, kind.clone(), true));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
@@ -178,12 +193,26 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
 }
 
 /// Returns what people look for first, in few enough columns for a terminal of 80 places: without
-/// what is the same as the id or empty, and with times in seconds.
+/// what is the same as the id, empty or zero, and with times in seconds.
 fn brief(all: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     let column = |name: &str| all.column_by_name(name).map(Arc::clone);
     let seconds = DataType::Timestamp(TimeUnit::Second, None);
     let mut columns: Vec<(&str, ArrayRef)> = Vec::new();
-    for name in ["job", "name", "state", "rows_in", "rows_out", "checkpoint", "started", "error"] {
+    let is_zero = |values: &ArrayRef| {
+        let counts = values.as_any().downcast_ref::<UInt64Array>();
+        counts.is_some_and(|counts| counts.values().iter().all(|count| *count == 0))
+    };
+    for name in [
+        "job",
+        "name",
+        "state",
+        "rows_in",
+        "rows_out",
+        "late_rows",
+        "checkpoint",
+        "started",
+        "error",
+    ] {
         let Some(values) = column(name) else { continue };
         let is_empty = |values: &ArrayRef| {
             let texts = values.as_any().downcast_ref::<StringArray>();
@@ -192,6 +221,8 @@ fn brief(all: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         match name {
             "name" if column("job").is_some_and(|ids| *ids == *values) => {}
             "error" if is_empty(&values) => {}
+            "late_rows" if is_zero(&values) => {}
+            "late_rows" => columns.push(("late", values)),
             "checkpoint" => columns.push(("epoch", values)),
             "started" => columns.push((name, cast(&values, &seconds)?)),
             _ => columns.push((name, values)),

@@ -13,6 +13,7 @@ use crate::cli::args::Jobs;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::reach::reach_running;
+use crate::master::late_rows::explain;
 use crate::monitor::summary::{by_stage, percent, short, total_ns};
 
 /// Time between two screens.
@@ -86,8 +87,12 @@ fn screen(
     let mut shown: Vec<_> = jobs.iter().filter(is_recent).collect();
     shown.sort_by_key(|job| job.ended_ms != 0);
     for job in shown {
-        let Job { id, state, epoch, restarts, error, .. } = job;
-        lines.push(format!("{id}: {state}, checkpoint {epoch}, restarts {restarts}"));
+        let Job { id, state, epoch, restarts, error, late_rows, .. } = job;
+        let late = if *late_rows > 0 { format!(", late rows {late_rows}") } else { String::new() };
+        lines.push(format!("{id}: {state}, checkpoint {epoch}, restarts {restarts}{late}"));
+        if *late_rows > 0 {
+            lines.extend(explain(&job.watermarks).iter().map(|sentence| format!("  {sentence}")));
+        }
         lines.extend(error.lines().next().map(|error| format!("  {error}")));
         if job.ended_ms == 0 && !job.tasks.is_empty() {
             let attempt = |job: &Job| (job.id.clone(), job.generation, job.attempt);
@@ -220,5 +225,11 @@ q: running, checkpoint 0, restarts 0
         assert_eq!(shown((80, 24)), expected);
         assert!(shown((200, 24)).contains(" 18000 "));
         assert_eq!(shown((80, 3)).lines().count(), 2);
+    }
+
+    #[test]
+    fn late_rows_are_shown_in_a_narrow_terminal_too() {
+        let text = screen(&[Job { late_rows: 7, ..job(3) }], &[], 2000, (80, 24));
+        assert!(text.starts_with("q: running, checkpoint 0, restarts 0, late rows 7\n"), "{text}");
     }
 }
