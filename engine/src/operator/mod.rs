@@ -41,6 +41,7 @@ mod window_assign;
 mod window_clock;
 mod window_join;
 mod window_slices;
+pub(crate) mod work;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -54,6 +55,7 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 pub use build::build;
 pub(crate) use group_columns::exact_sum_bytes;
+pub(crate) use join::match_counts::MatchCounts;
 pub use split::split_window_aggregates;
 pub(crate) use window::milliseconds;
 

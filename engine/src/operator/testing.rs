@@ -144,6 +144,9 @@ pub(crate) struct Harness {
     now: TimestampMs,
     /// The deltas of all its snapshots and the full tables of the last.
     saved: Vec<StateTable>,
+    /// The batches that were waiting in the output before the operator's latest call.
+    waiting_batches: usize,
+    most_rows_at_once: usize,
 }
 
 impl Harness {
@@ -185,7 +188,17 @@ impl Harness {
 
     fn built(node: OperatorNode, context: OperatorContext) -> Self {
         let operator = build(&node, &context).unwrap();
-        Self { node, context, operator, output: Output::default(), now: 0, saved: Vec::new() }
+        let (output, saved) = Default::default();
+        Self {
+            node,
+            context,
+            operator,
+            output,
+            now: 0,
+            saved,
+            waiting_batches: 0,
+            most_rows_at_once: 0,
+        }
     }
 
     /// Gives rows to port 0.
@@ -243,9 +256,21 @@ impl Harness {
     }
 
     fn resume(&mut self) {
-        while self.output.take_pause() {
+        loop {
+            let new = self.output.batches.range(self.waiting_batches..);
+            let rows = new.map(|(batch, _)| batch.num_rows()).sum();
+            self.most_rows_at_once = self.most_rows_at_once.max(rows);
+            self.waiting_batches = self.output.batches.len();
+            if !self.output.take_pause() {
+                return;
+            }
             self.operator.resume(&mut self.output).unwrap();
         }
+    }
+
+    /// Returns the most rows that the operator has emitted without a pause.
+    pub(crate) fn most_rows_at_once(&self) -> usize {
+        self.most_rows_at_once
     }
 
     /// Returns the operator.
@@ -294,6 +319,7 @@ impl Harness {
     /// Takes the batches that have come out.
     pub(crate) fn batches(&mut self) -> Vec<Batch> {
         let batches: Vec<Batch> = self.output.drain().collect();
+        self.waiting_batches = 0;
         for batch in &batches {
             assert_eq!(batch.schema(), self.node.output);
         }

@@ -6,10 +6,30 @@ use crate::batch::Batch;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 
-/// Runs a [`Transform`] as an [`Operator`]: watermarks pass through and there is nothing to keep.
+/// A stateless operator that may [pause](Output::pause), because one batch can become many.
+pub(super) trait Expansion: Send {
+    /// Takes a batch and emits the first of its results.
+    fn begin(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
+
+    /// Emits more of them.
+    fn resume(&mut self, out: &mut Output) -> Result<()>;
+}
+
+impl<T: Transform> Expansion for T {
+    fn begin(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
+        self.transform(batch, out)
+    }
+
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Runs a [`Transform`] or an [`Expansion`] as an [`Operator`]: watermarks pass through and there is
+/// nothing to keep.
 pub(super) struct TransformOperator<T>(pub(super) T);
 
-impl<T: Transform> Operator for TransformOperator<T> {
+impl<T: Expansion> Operator for TransformOperator<T> {
     fn accepts(&self, _port: usize) -> bool {
         true
     }
@@ -21,7 +41,7 @@ impl<T: Transform> Operator for TransformOperator<T> {
         _now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        self.0.transform(batch, out)
+        self.0.begin(batch, out)
     }
 
     fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
@@ -48,8 +68,8 @@ impl<T: Transform> Operator for TransformOperator<T> {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        self.0.resume(out)
     }
 
     fn is_satisfied(&self) -> bool {

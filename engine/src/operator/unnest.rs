@@ -6,7 +6,8 @@ use arrow::array::{Array, AsArray, Int8Array, ListArray, RecordBatch, UInt32Arra
 use arrow::compute::take;
 use arrow::datatypes::SchemaRef;
 
-use super::{Output, Transform};
+use super::Output;
+use super::transform::Expansion;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::UnnestSpec;
 use crate::{Error, Result};
@@ -15,6 +16,8 @@ use crate::{Error, Result};
 pub(super) struct Unnest {
     spec: UnnestSpec,
     schema: SchemaRef,
+    /// The batch in progress, with its next element.
+    rest: Option<(Batch, Element)>,
 }
 
 /// A row of the input, and a place in its arrays.
@@ -23,7 +26,7 @@ type Element = (usize, usize);
 impl Unnest {
     /// Makes the operator, whose output has `schema`.
     pub(super) fn new(spec: &UnnestSpec, schema: &SchemaRef) -> Self {
-        Self { spec: spec.clone(), schema: Arc::clone(schema) }
+        Self { spec: spec.clone(), schema: Arc::clone(schema), rest: None }
     }
 
     fn gather(&self, batch: &Batch, arrays: &[&ListArray], elements: &[Element]) -> Result<Batch> {
@@ -58,23 +61,33 @@ fn places(arrays: &ListArray, elements: &[Element]) -> UInt32Array {
     elements.iter().map(place).collect()
 }
 
-impl Transform for Unnest {
-    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
+impl Expansion for Unnest {
+    fn begin(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
+        self.rest = Some((batch, (0, 0)));
+        self.resume(out)
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let Some((batch, (first_row, first_place))) = self.rest.take() else { return Ok(()) };
         let arrays = self.spec.arrays.iter().map(|array| batch.column(*array).as_list_opt());
         let arrays: Option<Vec<&ListArray>> = arrays.collect();
         let arrays = arrays.ok_or_else(|| Error::Internal("UNNEST of no array".to_owned()))?;
         let of_null = usize::from(self.spec.keeps_nulls);
-        let mut elements = (0..batch.num_rows()).flat_map(|row| {
+        let mut elements = (first_row..batch.num_rows()).flat_map(|row| {
             let lengths = arrays.iter().map(|arrays| length(arrays, row).unwrap_or(of_null));
-            (0..lengths.max().unwrap_or(0)).map(move |place| (row, place))
+            let first = if row == first_row { first_place } else { 0 };
+            (first..lengths.max().unwrap_or(0)).map(move |place| (row, place))
         });
-        loop {
-            let some: Vec<Element> = elements.by_ref().take(TARGET_BATCH_ROWS).collect();
-            if some.is_empty() {
-                return Ok(());
-            }
+        let some: Vec<Element> = elements.by_ref().take(TARGET_BATCH_ROWS).collect();
+        let next = elements.next();
+        if !some.is_empty() {
             out.push(self.gather(&batch, &arrays, &some)?)?;
         }
+        if let Some(next) = next {
+            self.rest = Some((batch, next));
+            out.pause();
+        }
+        Ok(())
     }
 }
 
@@ -94,8 +107,13 @@ mod tests {
         let batch = Batch::changes(rows, vec![1, 1, 1, -1].into()).unwrap().slice(1, 3);
         let spec = UnnestSpec { arrays: vec![0], keeps_nulls: true };
         let mut out = Output::default();
-        Unnest::new(&spec, &schema("a:int")).transform(batch, &mut out).unwrap();
-        let batches: Vec<Batch> = out.drain().collect();
+        let mut unnest = Unnest::new(&spec, &schema("a:int"));
+        unnest.begin(batch, &mut out).unwrap();
+        let mut batches: Vec<Batch> = out.drain().collect();
+        assert!(batches.len() == 1 && out.take_pause());
+        unnest.resume(&mut out).unwrap();
+        batches.extend(out.drain());
+        assert!(!out.take_pause());
         assert_eq!(batches.iter().map(Batch::num_rows).collect::<Vec<_>>(), [TARGET_BATCH_ROWS, 2]);
         let elements = batches[0].column(0).as_primitive::<Int64Type>();
         assert_eq!(elements.iter().take(3).collect::<Vec<_>>(), [None, Some(0), Some(1)]);

@@ -78,24 +78,45 @@ impl Window {
         Span::new(floor(time, length_ms, offset_ms), length_ms)
     }
 
-    /// Calls `each` with every window that contains a slice, in the order in which they end.
-    pub(super) fn windows(self, slice: Span, mut each: impl FnMut(Span)) {
+    /// Returns the number of windows that contain a slice.
+    pub(super) fn window_count(self, slice: Span) -> i64 {
         match self {
-            Self::Tumble { .. } => each(slice),
+            Self::Tumble { .. } => 1,
+            Self::Hop { size_ms, slide_ms, .. } => size_ms / slide_ms,
+            Self::Cumulate { size_ms, step_ms, offset_ms } => {
+                (size_ms - (slice.start - floor(slice.start, size_ms, offset_ms))) / step_ms
+            }
+        }
+    }
+
+    /// Returns one of the windows that contain a slice. They are numbered from 0 in the order in
+    /// which they end.
+    pub(super) fn nth_window(self, slice: Span, nth: i64) -> Span {
+        match self {
+            Self::Tumble { .. } => slice,
             Self::Hop { size_ms, slide_ms, .. } => {
-                for number in (0..size_ms / slide_ms).rev() {
-                    each(Span::new(slice.start.saturating_sub(number * slide_ms), size_ms));
-                }
+                Span::new(slice.start.saturating_sub(size_ms - (nth + 1) * slide_ms), size_ms)
             }
             Self::Cumulate { size_ms, step_ms, offset_ms } => {
                 let start = floor(slice.start, size_ms, offset_ms);
-                let mut length_ms = slice.end.saturating_sub(start);
-                while length_ms <= size_ms {
-                    each(Span::new(start, length_ms));
-                    length_ms += step_ms;
-                }
+                Span::new(start, slice.start - start + (nth + 1) * step_ms)
             }
         }
+    }
+
+    /// Returns the first window of a slice that `is_open`. All windows after an open one must be open.
+    pub(super) fn first_window(self, slice: Span, is_open: impl Fn(Span) -> bool) -> Option<Span> {
+        let count = self.window_count(slice);
+        let (mut low, mut high) = (0, count);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if is_open(self.nth_window(slice, middle)) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        (low < count).then(|| self.nth_window(slice, low))
     }
 
     /// Returns the last window that contains a slice: when it has fired, the slice is done with.
@@ -289,8 +310,9 @@ mod tests {
     use super::*;
 
     fn windows(window: Window, time: TimestampMs) -> Vec<(TimestampMs, TimestampMs)> {
-        let mut found = Vec::new();
-        window.windows(window.slice(time), |span| found.push((span.start, span.end)));
+        let slice = window.slice(time);
+        let spans = (0..window.window_count(slice)).map(|nth| window.nth_window(slice, nth));
+        let found: Vec<_> = spans.map(|span| (span.start, span.end)).collect();
         let last = window.last_window(window.slice(time));
         assert_eq!(found.last(), Some(&(last.start, last.end)));
         found

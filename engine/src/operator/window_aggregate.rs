@@ -1,6 +1,5 @@
 //! Aggregation per window and key.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -26,7 +25,9 @@ use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
 /// Aggregates each row once, into its slice, and emits a window when time has passed its end.
-/// Windows are emitted in the order of their ends, each with the groups that have rows.
+/// Windows are emitted in the order of their ends, each with the groups that have rows. One slice may
+/// belong to millions of windows, so the next window is computed from the slices, and the operator
+/// pauses after each.
 ///
 /// Where windows are of processing time the output has a watermark of its own, in the clock's time,
 /// and that of the input goes no further.
@@ -35,8 +36,7 @@ pub(super) struct WindowAggregate {
     /// Whether rows are partial aggregates, of the half before the exchange.
     merges: bool,
     slices: Slices,
-    /// Windows with rows that have not fired.
-    pending: BTreeSet<Span>,
+    firing: Option<Firing>,
     /// Windows whose [time](Span::time) is not above it have fired: a watermark, or where the clock
     /// has got to.
     passed: Passed,
@@ -48,6 +48,15 @@ pub(super) struct WindowAggregate {
     untimed_rows: u64,
     schema: SchemaRef,
     key_group_count: u16,
+}
+
+/// The progress of firing the windows that are due.
+#[derive(Clone, Copy)]
+struct Firing {
+    /// Windows whose [time](Span::time) is not above this are due.
+    until: TimestampMs,
+    /// The window that fired last.
+    last: Option<Span>,
 }
 
 impl WindowAggregate {
@@ -69,7 +78,7 @@ impl WindowAggregate {
             window: spec.window,
             merges: false,
             slices: Slices::new(grouping),
-            pending: BTreeSet::new(),
+            firing: None,
             passed: Passed::new(context),
             clock: match spec.window {
                 WindowSpec::ProcessingTime { window } => Some(WindowClock::new(window)),
@@ -130,16 +139,16 @@ impl WindowAggregate {
         Ok(())
     }
 
-    /// Divides rows of a slice into those that it takes, for which it is prepared, and those that
-    /// are late, for which all its windows have fired.
+    /// Divides rows of a slice into those that it takes and those that are late, for which all its
+    /// windows have fired.
     fn divide_late(
-        &mut self,
+        &self,
         slice: Span,
         rows: RowSelection,
         keys: &[ArrayRef],
     ) -> Result<[RowSelection; 2]> {
         let last = self.last_window(slice).time();
-        let [on_time, late] = if last > self.passed.for_some() {
+        Ok(if last > self.passed.for_some() {
             [rows, RowSelection::none()]
         } else if last <= self.passed.for_all() {
             [RowSelection::none(), rows]
@@ -147,11 +156,7 @@ impl WindowAggregate {
             let picked = keys.iter().map(|key| rows.pick(key)).collect::<Result<Vec<_>>>()?;
             let has_fired = self.have_fired(last, &picked, rows.len())?;
             rows.divide(&has_fired)
-        };
-        if on_time.len() > 0 && !self.slices.contains(slice) {
-            self.expect(slice);
-        }
-        Ok([on_time, late])
+        })
     }
 
     /// Tells for each row of keys whether a window of this time has fired for it.
@@ -167,28 +172,20 @@ impl WindowAggregate {
         cut(self.window).map_or(slice, |window| window.last_window(slice))
     }
 
-    /// Expects the windows of a new slice that have not fired.
-    fn expect(&mut self, slice: Span) {
-        match cut(self.window) {
-            None => {
-                self.pending.insert(slice);
-            }
-            Some(window) => window.windows(slice, |window| {
-                if window.time() > self.passed.for_all() {
-                    self.pending.insert(window);
-                }
-            }),
-        }
+    /// Returns the first window that has rows and has not fired, if it is due.
+    fn next_due(&self, firing: Firing) -> Option<Span> {
+        let is_open =
+            |window: Span| window.time() > self.passed.for_all() && Some(window) > firing.last;
+        let next = match cut(self.window) {
+            None => self.slices.first(),
+            Some(cut) => self.slices.spans().find_map(|slice| cut.first_window(slice, is_open)),
+        };
+        next.filter(|window| window.time() <= firing.until)
     }
 
-    fn fire_until(&mut self, time: TimestampMs, out: &mut Output) -> Result<()> {
-        while let Some(window) = self.pending.first().copied()
-            && window.time() <= time
-        {
-            self.pending.remove(&window);
-            self.fire(window, out)?;
-        }
-        Ok(())
+    fn fire_until(&mut self, until: TimestampMs, out: &mut Output) -> Result<()> {
+        self.firing = Some(Firing { until, last: None });
+        self.resume(out)
     }
 
     fn fire(&mut self, window: Span, out: &mut Output) -> Result<()> {
@@ -294,11 +291,6 @@ impl Operator for WindowAggregate {
             return Ok(Watermark::MIN);
         }
         self.fire_until(watermark.0, out)?;
-        // At the end windows fire before their time by the clock, which is saved as it is: another
-        // subtask may go on from here.
-        if self.clock.is_none() {
-            self.passed.advance(watermark.0);
-        }
         Ok(watermark)
     }
 
@@ -306,7 +298,6 @@ impl Operator for WindowAggregate {
         let Some(clock) = &mut self.clock else { return Ok(None) };
         let passed = clock.advance(now);
         self.fire_until(passed, out)?;
-        self.passed.advance(passed);
         Ok(Some(Watermark(passed)))
     }
 
@@ -323,7 +314,20 @@ impl Operator for WindowAggregate {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let Some(mut firing) = self.firing.take() else { return Ok(()) };
+        if let Some(window) = self.next_due(firing) {
+            self.fire(window, out)?;
+            firing.last = Some(window);
+        }
+        if self.next_due(firing).is_some() {
+            self.firing = Some(firing);
+            out.pause();
+        } else if self.clock.is_none() || firing.until < TimestampMs::MAX {
+            // At the end of the input, windows of processing time fire early. The clock's time is
+            // saved as it is, because another subtask may resume from it.
+            self.passed.advance(firing.until);
+        }
         Ok(())
     }
 
@@ -341,10 +345,7 @@ impl Operator for WindowAggregate {
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         self.passed.restore(state)?;
-        // One subtask may have fired what another had not: what still has rows is expected.
-        for slice in self.slices.restore(state)? {
-            self.expect(slice);
-        }
+        self.slices.restore(state)?;
         match &mut self.clock {
             Some(clock) => clock.restore(state),
             None => Ok(()),

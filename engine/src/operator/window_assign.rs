@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, RecordBatch, UInt32Array};
+use arrow::array::{Array, RecordBatch, TimestampMillisecondArray, UInt32Array};
 use arrow::datatypes::SchemaRef;
 
 use super::window::{Span, milliseconds, window_columns};
@@ -25,8 +25,18 @@ pub(super) struct WindowAssign {
     clock: WindowClock,
     schema: SchemaRef,
     untimed_rows: u64,
-    /// Rows that have not got their windows yet, and when they came.
-    rest: Option<(Batch, TimestampMs)>,
+    rest: Option<Assigning>,
+}
+
+/// A batch whose rows are getting their windows.
+struct Assigning {
+    batch: Batch,
+    /// The event times; `None` for processing time.
+    times: Option<TimestampMillisecondArray>,
+    now: TimestampMs,
+    /// The next row, and the number of its next window.
+    row: usize,
+    nth: i64,
 }
 
 impl WindowAssign {
@@ -47,38 +57,31 @@ impl WindowAssign {
         Ok(Self { window, time, clock, schema: Arc::clone(schema), untimed_rows: 0, rest: None })
     }
 
-    /// Returns how many rows fill a batch, once for each of their windows.
-    fn rows_at_once(&self) -> usize {
-        match self.window {
-            Window::Tumble { .. } => usize::MAX,
-            Window::Hop { size_ms, slide_ms: step_ms, .. }
-            | Window::Cumulate { size_ms, step_ms, .. } => {
-                TARGET_BATCH_ROWS.div_ceil((size_ms / step_ms) as usize)
-            }
-        }
-    }
-
-    /// Returns per output row the input row and its window.
-    fn assign(&mut self, batch: &Batch, now: TimestampMs) -> Result<(Vec<u32>, Vec<Span>)> {
-        let mut rows = Vec::with_capacity(batch.num_rows());
-        let mut windows = Vec::with_capacity(batch.num_rows());
-        let now = self.clock.time_of_rows(now);
-        let times = self.time.map(|time| milliseconds(batch.column(time))).transpose()?;
-        for row in 0..batch.num_rows() {
-            let time = match &times {
-                None => now,
-                Some(times) if times.is_valid(row) => times.value(row),
+    /// Returns the input row and the window of each of the next output rows, a batch of them at most.
+    fn assign(&mut self, rest: &mut Assigning) -> (Vec<u32>, Vec<Span>) {
+        let count = rest.batch.num_rows();
+        let limit = count.max(TARGET_BATCH_ROWS);
+        let (mut rows, mut windows) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        while rest.row < count && rows.len() < limit {
+            let time = match &rest.times {
+                None => rest.now,
+                Some(times) if times.is_valid(rest.row) => times.value(rest.row),
                 Some(_) => {
                     self.untimed_rows += 1;
+                    rest.row += 1;
                     continue;
                 }
             };
-            self.window.windows(self.window.slice(time), |window| {
-                rows.push(row as u32);
-                windows.push(window);
-            });
+            let slice = self.window.slice(time);
+            let all = self.window.window_count(slice);
+            let end = rest.nth + (all - rest.nth).min((limit - rows.len()) as i64);
+            for nth in rest.nth..end {
+                rows.push(rest.row as u32);
+                windows.push(self.window.nth_window(slice, nth));
+            }
+            (rest.row, rest.nth) = if end < all { (rest.row, end) } else { (rest.row + 1, 0) };
         }
-        Ok((rows, windows))
+        (rows, windows)
     }
 }
 
@@ -94,23 +97,10 @@ impl Operator for WindowAssign {
         now: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
-        let (rows, taken) = (batch.num_rows(), self.rows_at_once());
-        let batch = if rows > taken {
-            self.rest = Some((batch.slice(taken, rows - taken), now));
-            out.pause();
-            batch.slice(0, taken)
-        } else {
-            batch
-        };
-        let before = self.untimed_rows;
-        let (rows, windows) = self.assign(&batch, now)?;
-        let once_each = rows.len() == batch.num_rows() && self.untimed_rows == before;
-        let batch = if once_each { batch } else { batch.take(&UInt32Array::from(rows))? };
-        let mut columns = batch.rows().columns().to_vec();
-        columns.extend(window_columns(&windows));
-        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
-            .map_err(|error| Error::compute("append the windows of rows", error))?;
-        out.push(batch.with_rows(rows)?)
+        let times = self.time.map(|time| milliseconds(batch.column(time))).transpose()?;
+        let now = self.clock.time_of_rows(now);
+        self.rest = Some(Assigning { batch, times, now, row: 0, nth: 0 });
+        self.resume(out)
     }
 
     fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
@@ -139,7 +129,22 @@ impl Operator for WindowAssign {
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
-        self.rest.take().map_or(Ok(()), |(rest, now)| self.process(0, rest, now, out))
+        let Some(mut rest) = self.rest.take() else { return Ok(()) };
+        let (rows, windows) = self.assign(&mut rest);
+        let batch = if rows.iter().copied().eq(0..rest.batch.num_rows() as u32) {
+            rest.batch.clone()
+        } else {
+            rest.batch.take(&UInt32Array::from(rows))?
+        };
+        if rest.row < rest.batch.num_rows() {
+            self.rest = Some(rest);
+            out.pause();
+        }
+        let mut columns = batch.rows().columns().to_vec();
+        columns.extend(window_columns(&windows));
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
+            .map_err(|error| Error::compute("append the windows of rows", error))?;
+        out.push(batch.with_rows(rows)?)
     }
 
     fn is_satisfied(&self) -> bool {
@@ -204,6 +209,23 @@ mod tests {
              - 2 4 0 10 9",
         );
         assert_eq!(test.watermark(7), 7);
+    }
+
+    #[test]
+    fn the_windows_of_one_row_come_out_a_batch_at_a_time() {
+        let windows = [
+            (Window::Hop { size_ms: 20_000, slide_ms: 1, offset_ms: 0 }, 60_000),
+            (Window::Cumulate { size_ms: 20_000, step_ms: 1, offset_ms: 0 }, 59_997),
+        ];
+        for (window, expected) in windows {
+            let mut test = assign(WindowSpec::EventTime { window, time: 1 });
+            test.rows("+ 1 0\n + 2 1\n + 3 ~\n + 4 2");
+            assert_eq!(test.most_rows_at_once(), TARGET_BATCH_ROWS);
+            let lines = test.lines();
+            assert_eq!(lines.len(), expected);
+            assert_eq!(lines.iter().collect::<std::collections::BTreeSet<_>>().len(), expected);
+            assert_eq!(test.operator().counts().untimed_rows, 1);
+        }
     }
 
     #[test]

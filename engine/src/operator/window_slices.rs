@@ -110,9 +110,9 @@ impl Slices {
         &self.grouping
     }
 
-    /// Tells whether there is a slice.
-    pub(super) fn contains(&self, span: Span) -> bool {
-        self.by_span.contains_key(&span)
+    /// Returns the slices in order.
+    pub(super) fn spans(&self) -> impl Iterator<Item = Span> {
+        self.by_span.keys().copied()
     }
 
     /// Adds rows to a slice.
@@ -286,9 +286,8 @@ impl Slices {
         writer.gather()
     }
 
-    /// Takes slices back that were written, and returns them, some maybe more than once.
-    pub(super) fn restore(&mut self, state: &StateReader) -> Result<Vec<Span>> {
-        let mut restored = Vec::new();
+    /// Restores the slices that were written.
+    pub(super) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.keyed("slices", VERSION)? {
             let (starts, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
             let (spans, _) = divide_by_span(rows.num_rows(), |row, _| {
@@ -299,10 +298,9 @@ impl Slices {
                 // Copied, so that a slice that is done with does not stay for the others' sake.
                 let columns = columns.map(|column| picked.copy(column)).collect::<Result<_>>()?;
                 self.add_part(span, part(columns, picked.len())?)?;
-                restored.push(span);
             }
         }
-        Ok(restored)
+        Ok(())
     }
 }
 

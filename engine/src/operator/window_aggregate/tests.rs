@@ -81,6 +81,30 @@ fn a_late_row_counts_in_the_hop_windows_that_are_still_open() {
 }
 
 #[test]
+fn the_operator_pauses_after_each_window() {
+    let hop = Window::Hop { size_ms: 500, slide_ms: 1, offset_ms: 0 };
+    let cumulate = Window::Cumulate { size_ms: 500, step_ms: 1, offset_ms: 0 };
+    for (window, rows) in [(hop, 1000), (cumulate, 999)] {
+        let mut test = event_time(window);
+        test.rows("+ a 1 0\n + b 2 1");
+        test.watermark(100);
+        test.end(0);
+        assert_eq!(test.most_rows_at_once(), 2);
+        assert_eq!(test.lines().len(), rows);
+        assert_eq!(test.operator().memory_bytes(), 0);
+    }
+}
+
+#[test]
+fn windows_that_are_not_due_cost_nothing() {
+    let size_ms = 1 << 50;
+    let mut test = event_time(Window::Hop { size_ms, slide_ms: 1, offset_ms: 0 });
+    test.rows("+ a 1 0");
+    test.watermark(1);
+    test.expect(&format!("+ a 1 1 {} 1 0\n + a 1 1 {} 2 1", 1 - size_ms, 2 - size_ms));
+}
+
+#[test]
 fn windows_fire_in_the_order_of_their_ends() {
     let mut test = event_time(HOP);
     test.rows(

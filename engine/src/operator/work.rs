@@ -1,0 +1,30 @@
+//! A count of the rows and entries that operators touch, for tests of how their work grows.
+//!
+//! Only test builds count. Each thread has its own count, so tests do not disturb each other.
+
+#[cfg(test)]
+thread_local! {
+    static DONE: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+/// Counts `units` rows or entries as touched.
+#[inline]
+pub(crate) fn count(units: usize) {
+    #[cfg(test)]
+    DONE.set(DONE.get() + units);
+    #[cfg(not(test))]
+    let _ = units;
+}
+
+/// Asserts that `run` does at most 15 times the work for ten times `size`.
+#[cfg(test)]
+#[track_caller]
+pub(crate) fn assert_near_linear(size: usize, run: impl Fn(usize)) {
+    let [small, large] = [size, 10 * size].map(|size| {
+        let before = DONE.get();
+        run(size);
+        DONE.get() - before
+    });
+    assert!(small > 0, "no work was counted");
+    assert!(large <= 15 * small, "{small} units of work for {size}, {large} for ten times as much");
+}
