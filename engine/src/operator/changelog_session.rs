@@ -1,14 +1,17 @@
 //! Sessions of rows that come and go.
 
+mod timeline;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, AsArray, RecordBatch, StringViewArray, TimestampMillisecondArray, UInt32Array,
 };
-use arrow::compute::{max, take_record_batch};
+use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 
+use self::timeline::Timeline;
 use super::ordered_groups::{Order, OrderedGroups};
 use super::passed::Passed;
 use super::session_assign::keys::SessionKeys;
@@ -39,34 +42,35 @@ pub(super) struct ChangelogSession {
     rows: OrderedGroups,
     /// Where the last session of each key ended. Its ids are not those of `rows`.
     keys: SessionKeys,
+    /// The sessions that `rows` form. It is not saved, but rebuilt at a restore.
+    timeline: Timeline,
     outlooks: Pages<Outlook>,
     /// Groups by when they are due, or by earlier times.
     due: Timers,
+    /// The due groups that the current watermark has yet to visit, the next one last.
+    closing: Vec<u32>,
+    /// The time at which their sessions fire.
+    fired_at: TimestampMs,
     /// The latest time of any row.
     latest: TimestampMs,
     passed: Passed,
     counts: Counts,
 }
 
-/// What is known of a group without a look at its rows.
+/// When a group needs attention.
 #[derive(Clone, Copy)]
 struct Outlook {
-    /// Where its first session begins, and ends at the earliest.
-    first: Span,
+    /// The time of its earliest timer.
+    due_at: TimestampMs,
     /// Until when its placeholders count.
     awaits_until: Option<TimestampMs>,
 }
 
 impl Outlook {
-    const EMPTY: Self =
-        Self { first: Span { start: TimestampMs::MAX, end: TimestampMs::MAX }, awaits_until: None };
-
-    fn due_at(self) -> TimestampMs {
-        self.awaits_until.map_or(self.first.end, |until| until.min(self.first.end))
-    }
+    const EMPTY: Self = Self { due_at: TimestampMs::MAX, awaits_until: None };
 }
 
-/// The rows of some groups, each group's in their order.
+/// Rows of some groups, each group's in their order.
 #[derive(Default)]
 struct Listed {
     ids: Vec<u32>,
@@ -93,8 +97,11 @@ impl ChangelogSession {
             output: node.output.clone(),
             rows: OrderedGroups::new(&order, input, context, false)?,
             keys: SessionKeys::new(&keys, sessions.gap_ms, context.key_group_count)?,
+            timeline: Timeline::new(sessions.gap_ms),
             outlooks: Pages::default(),
             due: Timers::default(),
+            closing: Vec::new(),
+            fired_at: TimestampMs::MIN,
             latest: TimestampMs::MIN,
             passed: Passed::new(context),
             counts: Counts::default(),
@@ -105,54 +112,63 @@ impl ChangelogSession {
     fn keys_of(&mut self, rows: &RecordBatch) -> Result<(Vec<u32>, Vec<u64>)> {
         let keys: Vec<_> =
             self.spec.sessions.keys.iter().map(|it| rows.column(*it).clone()).collect();
+        self.intern(rows.num_rows(), &keys)
+    }
+
+    fn intern(&mut self, rows: usize, keys: &[ArrayRef]) -> Result<(Vec<u32>, Vec<u64>)> {
         let mut hashes = Vec::new();
-        hash_columns(&keys, &mut hashes)?;
-        let ids = self.keys.intern(rows.num_rows(), &keys, &hashes)?;
+        hash_columns(keys, &mut hashes)?;
+        let ids = self.keys.intern(rows, keys, &hashes)?;
         hashes.resize(ids.len(), 0);
         Ok((ids, hashes))
     }
 
-    /// Notes that a session of a group may be over at a time.
-    fn may_end(&mut self, id: u32, time: TimestampMs) {
-        let end = &mut self.outlooks[id as usize].first.end;
-        if time < *end {
-            *end = time;
-            self.due.set(time, id);
+    /// Adds copies of a row of the last batch, or removes them.
+    fn add(&mut self, id: u32, row: usize, time: TimestampMs, copies: i32) {
+        let Some(added) = self.rows.add(id, row, copies) else { return };
+        match (added.copies > copies, added.copies > 0) {
+            (false, true) => self.timeline.insert(id, time),
+            (true, false) => self.timeline.remove(id, time),
+            _ => {}
         }
     }
 
-    /// Notes that a group has got a row.
-    fn has_got(&mut self, id: u32, time: TimestampMs) {
-        let end = time.saturating_add(self.spec.sessions.gap_ms);
-        let first = &mut self.outlooks[id as usize].first;
-        let start = first.start;
-        first.start = start.min(time);
-        if end < start {
-            self.may_end(id, end);
-        } else if time <= first.end {
-            first.end = first.end.max(end);
+    /// Updates what follows from the rows of a group that has changed. `key` is its id in `keys`.
+    fn settle(&mut self, id: u32, key: u32) {
+        let is_open = !self.rows.group(id).is_empty();
+        self.keys.set_open(key, is_open);
+        let outlook = &mut self.outlooks[id as usize];
+        if !is_open {
+            *outlook = Outlook::EMPTY;
+            return;
+        }
+        let mut due_at = self.timeline.first_end(id).unwrap_or(TimestampMs::MAX);
+        if self.timeline.has_placeholders(id) {
+            due_at = due_at.min(outlook.awaits_until.unwrap_or(TimestampMs::MIN));
+        }
+        if due_at < outlook.due_at {
+            outlook.due_at = due_at;
+            self.due.set(due_at, id);
         }
     }
 
-    /// Returns the groups to look at: in the end also those that have nothing but retractions.
+    /// Returns the groups to look at, in descending order: in the end also those that have nothing
+    /// but retractions.
     fn take_due(&mut self, passed: TimestampMs) -> Vec<u32> {
         let mut due = self.due.take_due(passed);
         if passed == TimestampMs::MAX {
             due.extend(0..self.outlooks.len() as u32);
         }
-        due.sort_unstable();
+        due.sort_unstable_by(|one, other| other.cmp(one));
         due.dedup();
         due.retain(|id| {
             let outlook = &mut self.outlooks[*id as usize];
-            let is_due = outlook.due_at() <= passed;
+            let is_due = outlook.due_at <= passed;
             if is_due {
-                outlook.first = Outlook::EMPTY.first;
+                outlook.due_at = TimestampMs::MAX;
                 outlook.awaits_until.take_if(|until| *until <= passed);
             }
-            if outlook.due_at() < TimestampMs::MAX {
-                self.due.set(outlook.due_at(), *id);
-            }
-            is_due
+            is_due && !self.rows.group(*id).is_empty()
         });
         due
     }
@@ -189,43 +205,59 @@ impl ChangelogSession {
         let times = milliseconds(lines.column(self.spec.sessions.time))?;
         let ids = self.rows.find(&self.as_kind(&lines, RowKind::UpdateBefore)?, now)?;
         for (row, id) in ids.into_iter().enumerate() {
-            self.rows.add(id, row, 1);
-            self.await_update(id, times.value(row), latest[row]);
+            if let Some(added) = self.rows.add(id, row, 1) {
+                self.timeline.insert_placeholder(id, times.value(row), self.rows.row(added.place));
+            }
+            self.await_update(id, latest[row]);
         }
         Ok(())
     }
 
     /// Notes that a group has got a placeholder.
-    fn await_update(&mut self, id: u32, time: TimestampMs, latest: TimestampMs) {
+    fn await_update(&mut self, id: u32, latest: TimestampMs) {
         let until = latest.max(self.passed.for_some()).saturating_add(self.spec.sessions.gap_ms);
         self.outlooks[id as usize].awaits_until = Some(until);
-        self.may_end(id, time);
     }
 
-    /// Calls `take` with the rows of groups, about a batch of them at a time.
-    fn each_listed(
-        &mut self,
-        ids: &[u32],
-        mut take: impl FnMut(&mut Self, &Listed, RecordBatch) -> Result<()>,
-    ) -> Result<()> {
-        let mut listed = Listed::default();
-        for (index, id) in ids.iter().enumerate() {
-            self.rows.group(*id).visit(|row| {
-                listed.ids.push(*id);
-                listed.places.push(row.place);
-                listed.copies.push(row.copies);
-                true
-            });
-            let is_last = index + 1 == ids.len() && !listed.ids.is_empty();
-            if is_last || listed.ids.len() >= TARGET_BATCH_ROWS {
-                let rows = self.rows.decode(&listed.ids, &listed.places)?;
-                take(self, &std::mem::take(&mut listed), rows)?;
+    /// Lists the first `count` rows of a group that stand, and the unmatched retractions before the
+    /// next one.
+    fn list(&self, id: u32, mut count: usize, listed: &mut Listed) {
+        self.rows.group(id).visit(|row| {
+            if row.copies > 0 {
+                let Some(rest) = count.checked_sub(1) else { return false };
+                count = rest;
+            }
+            listed.ids.push(id);
+            listed.places.push(row.place);
+            listed.copies.push(row.copies);
+            true
+        });
+    }
+
+    /// Takes the next due groups, and lists about a batch of the rows of their sessions that are over.
+    fn list_closing(&mut self, passed: TimestampMs) -> (Vec<u32>, Listed) {
+        let (mut ids, mut listed) = (Vec::new(), Listed::default());
+        while listed.ids.len() < TARGET_BATCH_ROWS
+            && let Some(id) = self.closing.pop()
+        {
+            ids.push(id);
+            if self.outlooks[id as usize].awaits_until.is_none() {
+                for row in self.timeline.take_placeholders(id) {
+                    self.rows.remove_row(id, &row);
+                }
+            }
+            let count = self.timeline.take_sessions(id, passed, TARGET_BATCH_ROWS);
+            if count > 0 || passed == TimestampMs::MAX {
+                self.list(id, count, &mut listed);
+            }
+            if self.timeline.first_end(id).is_some_and(|end| end <= passed) {
+                self.closing.push(id);
             }
         }
-        Ok(())
+        (ids, listed)
     }
 
-    /// Drops the sessions that are over by `passed`, and returns their rows with their bounds.
+    /// Drops listed rows, whose sessions are over, and returns those to emit with their sessions.
     fn close(
         &mut self,
         listed: &Listed,
@@ -247,16 +279,8 @@ impl ChangelogSession {
         for group in listed.ids.chunk_by(|one, next| one == next) {
             let (id, key, own) = (group[0], keys[first], first..first + group.len());
             first = own.end;
-            let awaits = self.outlooks[id as usize].awaits_until.is_some();
-            let counts = |row: &usize| listed.copies[*row] > 0 && (awaits || !is_placeholder(row));
-            let mut over: Vec<usize> = own.clone().filter(counts).collect();
-            let open = over.chunk_by(is_near).map(span).find(|it| it.end > passed);
-            if let Some(open) = open {
-                self.outlooks[id as usize].first = open;
-                self.due.set(open.end, id);
-            }
-            let is_over = |row: &usize| open.is_none_or(|open| times.value(*row) < open.start);
-            over.retain(|row| is_over(row) && !is_placeholder(row));
+            let stands = |row: &usize| listed.copies[*row] > 0 && !is_placeholder(row);
+            let over: Vec<usize> = own.clone().filter(stands).collect();
             // A retraction waits for its row as long as that would not be late.
             let mut settled = if passed == TimestampMs::MAX { passed } else { TimestampMs::MIN };
             for session in over.chunk_by(is_near) {
@@ -267,30 +291,48 @@ impl ChangelogSession {
                 self.keys.fire(key, span(session).end);
                 settled = settled.max(span(session).end);
             }
-            let goes = |row: &usize| {
-                times.value(*row) <= settled || is_placeholder(row) && (!awaits || is_over(row))
-            };
-            for row in own.filter(goes) {
+            for row in own.filter(|row| times.value(*row) <= settled || is_placeholder(row)) {
                 self.counts.unmatched_retractions +=
                     u64::from(listed.copies[row].min(0).unsigned_abs());
                 self.rows.add(id, row, -listed.copies[row]);
             }
-            self.keys.set_open(key, !self.rows.group(id).is_empty());
         }
         Ok((fired, windows))
+    }
+
+    /// Rebuilds the timeline from restored rows.
+    fn index(&mut self, listed: &Listed) -> Result<()> {
+        let rows = self.rows.decode(&listed.ids, &listed.places)?;
+        let times = milliseconds(rows.column(self.spec.sessions.time))?;
+        for (row, kind) in self.kinds(&rows)?.into_iter().enumerate() {
+            let (id, time) = (listed.ids[row], times.value(row));
+            self.latest = self.latest.max(time);
+            if kind == RowKind::UpdateBefore {
+                self.timeline.insert_placeholder(id, time, self.rows.row(listed.places[row]));
+            } else if listed.copies[row] > 0 {
+                self.timeline.insert(id, time);
+            }
+        }
+        Ok(())
+    }
+
+    /// [Settles](Self::settle) groups.
+    fn settle_all(&mut self, ids: &[u32]) -> Result<()> {
+        let (keys, _) = self.intern(ids.len(), &self.rows.keys(ids)?)?;
+        ids.iter().zip(keys).for_each(|(id, key)| self.settle(*id, key));
+        Ok(())
     }
 
     fn emit(
         &self,
         rows: &RecordBatch,
         (fired, windows): (&[u32], &[Span]),
-        fired_at: TimestampMs,
         out: &mut Output,
     ) -> Result<()> {
         let failed = |error| Error::compute("append the sessions of rows", error);
         let rows = take_record_batch(rows, &UInt32Array::from(fired.to_vec())).map_err(failed)?;
         let fired_at: ArrayRef =
-            Arc::new(TimestampMillisecondArray::from_value(fired_at, fired.len()));
+            Arc::new(TimestampMillisecondArray::from_value(self.fired_at, fired.len()));
         let columns = [rows.columns(), &window_columns(windows), &[fired_at]].concat();
         out.push(Batch::insert(RecordBatch::try_new(self.output.clone(), columns).map_err(failed)?))
     }
@@ -314,41 +356,25 @@ impl Operator for ChangelogSession {
         let (keys, hashes) = self.keys_of(&rows)?;
         let ids = self.rows.find(&rows, now)?;
         self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
-        let comes = |row: usize| kinds.get(row).is_some_and(|kind| kind.adds());
         // The last -U of each group that no +U has followed, with the latest time before it.
         let mut befores = BTreeMap::new();
         for (row, (&id, &key)) in ids.iter().zip(&keys).enumerate() {
             let time = times.value(row);
             if kinds[row] == RowKind::UpdateAfter {
                 befores.remove(&id);
-                if self.outlooks[id as usize].awaits_until.take().is_some() {
-                    self.may_end(id, TimestampMs::MIN);
-                }
+                self.outlooks[id as usize].awaits_until = None;
             }
             if times.is_null(row) {
                 self.counts.untimed_rows += 1;
             } else if self.keys.has_fired(key, hashes[row], time) {
                 self.counts.late_rows += 1;
-            } else if comes(row) {
+            } else if kinds[row].adds() {
                 self.latest = self.latest.max(time);
-                self.rows.add(id, row, 1);
-                if self.rows.contains(id, row) {
-                    self.has_got(id, time);
-                }
+                self.add(id, row, time, 1);
             } else {
-                self.rows.add(id, row, -1);
+                self.add(id, row, time, -1);
                 if kinds[row] == RowKind::UpdateBefore {
                     befores.insert(id, (row as u32, self.latest));
-                }
-                let is_filled = |next| {
-                    comes(next)
-                        && ids[next] == id
-                        && times.is_valid(next)
-                        && times.value(next) == time
-                };
-                // The session that is cut off ends here at the earliest, unless the next line fills the place.
-                if !is_filled(row + 1) {
-                    self.may_end(id, time);
                 }
             }
         }
@@ -356,11 +382,7 @@ impl Operator for ChangelogSession {
             self.hold_places(lines, befores.into_values().unzip(), now)?;
         }
         for (id, key) in ids.iter().zip(&keys) {
-            let is_open = !self.rows.group(*id).is_empty();
-            self.keys.set_open(*key, is_open);
-            if !is_open {
-                self.outlooks[*id as usize] = Outlook::EMPTY;
-            }
+            self.settle(*id, *key);
         }
         self.keys.free_unused(&keys);
         self.rows.tidy(ids.into_iter());
@@ -369,17 +391,10 @@ impl Operator for ChangelogSession {
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         let earliest = self.passed.for_some().saturating_add(1);
-        let fired_at = earliest.max(if watermark == Watermark::MAX { 0 } else { watermark.0 });
+        self.fired_at = earliest.max(if watermark == Watermark::MAX { 0 } else { watermark.0 });
         self.passed.advance(watermark.0);
-        let passed = self.passed.for_all();
-        let due = self.take_due(passed);
-        self.each_listed(&due, |this, listed, rows| {
-            let (fired, windows) = this.close(listed, &rows, passed)?;
-            let mut pieces = fired.chunks(TARGET_BATCH_ROWS).zip(windows.chunks(TARGET_BATCH_ROWS));
-            pieces.try_for_each(|piece| this.emit(&rows, piece, fired_at, out))
-        })?;
-        self.rows.tidy(due.into_iter());
-        self.keys.forget(passed);
+        self.closing = self.take_due(self.passed.for_all());
+        self.resume(out)?;
         Ok(watermark)
     }
 
@@ -403,7 +418,24 @@ impl Operator for ChangelogSession {
         Ok(())
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let passed = self.passed.for_all();
+        let (ids, listed) = self.list_closing(passed);
+        if !listed.ids.is_empty() {
+            let rows = self.rows.decode(&listed.ids, &listed.places)?;
+            let (fired, windows) = self.close(&listed, &rows, passed)?;
+            let mut pieces = fired.chunks(TARGET_BATCH_ROWS).zip(windows.chunks(TARGET_BATCH_ROWS));
+            pieces.try_for_each(|piece| self.emit(&rows, piece, out))?;
+        }
+        if !ids.is_empty() {
+            self.settle_all(&ids)?;
+            self.rows.tidy(ids.into_iter());
+        }
+        if self.closing.is_empty() {
+            self.keys.forget(passed);
+        } else {
+            out.pause();
+        }
         Ok(())
     }
 
@@ -421,23 +453,25 @@ impl Operator for ChangelogSession {
         self.passed.restore(state)?;
         self.keys.restore(state)?;
         let ids = self.rows.restore(state)?;
-        self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
-        self.each_listed(&ids, |this, _, rows| {
-            this.keys_of(&rows)?.0.into_iter().for_each(|key| this.keys.set_open(key, true));
-            let latest = max(&milliseconds(rows.column(this.spec.sessions.time))?);
-            this.latest = latest.map_or(this.latest, |time| time.max(this.latest));
-            Ok(())
-        })?;
-        // Any group may have placeholders, and a session that is over.
-        for id in ids {
-            self.await_update(id, TimestampMs::MIN, self.latest);
+        self.outlooks.grow(ids.last().map_or(0, |id| *id as usize + 1), || Outlook::EMPTY);
+        let mut listed = Listed::default();
+        for (index, id) in ids.iter().enumerate() {
+            self.list(*id, usize::MAX, &mut listed);
+            if index + 1 == ids.len() || listed.ids.len() >= TARGET_BATCH_ROWS {
+                self.index(&std::mem::take(&mut listed))?;
+            }
         }
-        Ok(())
+        // Any group may have placeholders.
+        for id in &ids {
+            self.await_update(*id, self.latest);
+        }
+        ids.chunks(TARGET_BATCH_ROWS).try_for_each(|ids| self.settle_all(ids))
     }
 
     fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes()
             + self.keys.memory_bytes()
+            + self.timeline.memory_bytes()
             + self.outlooks.memory_bytes()
             + self.due.memory_bytes()
     }

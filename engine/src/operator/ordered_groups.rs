@@ -9,14 +9,14 @@ use arrow::compute::take_record_batch;
 use arrow::datatypes::{Int32Type, SchemaRef};
 
 use self::row_format::RowFormat;
-use super::OperatorContext;
+use super::{OperatorContext, work};
 use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::graph::SortKey;
 use crate::hash::hash_columns;
 use crate::state::group_table::GroupTable;
 use crate::state::keyed_table::KeyedTable;
 use crate::state::pages::{Pages, Place};
-use crate::state::ranked::{RankedRows, RowBytes};
+use crate::state::ranked::{RankedRow, RankedRows, RowBytes};
 use crate::state::{Counts, StateReader, StateWriter, with_column};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -176,23 +176,42 @@ impl OrderedGroups {
         group.len() >= count && group.is_behind(&self.bytes, self.format.row(row, &mut self.buffer))
     }
 
-    /// Tells whether anything is known of a row of the last batch.
-    pub(super) fn contains(&mut self, id: u32, row: usize) -> bool {
-        self.groups[id as usize].contains(&self.bytes, self.format.row(row, &mut self.buffer))
-    }
-
-    /// Adds so many copies of a row of the last batch to its group, or takes them away.
-    pub(super) fn add(&mut self, id: u32, row: usize, copies: i32) {
+    /// Adds so many copies of a row of the last batch to its group, or takes them away. Returns the
+    /// row with the copies that it has then, or `None` for the retraction of an expired row.
+    pub(super) fn add(&mut self, id: u32, row: usize, copies: i32) -> Option<RankedRow> {
         self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
         let row = self.format.row(row, &mut self.buffer);
         if copies < 0 && self.table.expires() && !group.contains(&self.bytes, row) {
             self.counts.expired_retractions += 1;
-            return;
+            return None;
         }
         self.groups_bytes -= group.memory_bytes();
-        group.add(&mut self.bytes, row, copies);
+        let added = group.add(&mut self.bytes, row, copies);
         self.groups_bytes += group.memory_bytes();
+        Some(added)
+    }
+
+    /// Removes all copies of the row with these bytes from its group.
+    pub(super) fn remove_row(&mut self, id: u32, row: &[u8]) {
+        let group = &mut self.groups[id as usize];
+        let found = group.around(&self.bytes, row).1.next().copied();
+        if let Some(found) = found.filter(|found| self.bytes.get(found.place) == row) {
+            self.table.mark(&[id]);
+            self.groups_bytes -= group.memory_bytes();
+            group.add(&mut self.bytes, row, -found.copies);
+            self.groups_bytes += group.memory_bytes();
+        }
+    }
+
+    /// Returns the rows of a group before the row at `place`, nearest first, and the rows from that
+    /// one on. The row need not be in the group.
+    pub(super) fn around(
+        &self,
+        id: u32,
+        place: Place,
+    ) -> (impl Iterator<Item = &RankedRow>, impl Iterator<Item = &RankedRow>) {
+        self.groups[id as usize].around(&self.bytes, self.bytes.get(place))
     }
 
     /// Takes away one copy of the last row of a group.
@@ -206,6 +225,7 @@ impl OrderedGroups {
 
     /// Makes a batch of rows, given the group of each.
     pub(super) fn decode(&self, ids: &[u32], places: &[Place]) -> Result<RecordBatch> {
+        work::count(places.len());
         let rows = places.iter().map(|place| self.bytes.get(*place));
         self.format.decode(&self.table.keys(ids)?, rows, ids.len())
     }

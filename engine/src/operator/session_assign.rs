@@ -3,7 +3,7 @@
 mod held_rows;
 pub(super) mod keys;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::interleave_record_batch;
@@ -13,7 +13,7 @@ use self::held_rows::{HeldRows, RowPlace};
 use self::keys::SessionKeys;
 use super::passed::Passed;
 use super::window::{Span, milliseconds, window_columns};
-use super::{Operator, OperatorContext, Output};
+use super::{Operator, OperatorContext, Output, work};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{OperatorNode, SessionAssignSpec};
 use crate::hash::hash_columns;
@@ -39,6 +39,11 @@ pub(super) struct SessionAssign {
     keys: SessionKeys,
     sessions: Pages<Session>,
     free: Vec<u32>,
+    /// The open sessions by key and start, except the latest of each key. That one is in `keys`,
+    /// because most rows belong to it.
+    earlier: BTreeMap<(u32, TimestampMs), u32>,
+    /// How many sessions have been opened.
+    opened: u64,
     /// When to look at sessions, each of which is there once: it may have become longer by then.
     due: Timers,
     /// Sessions that are being emitted, each with its next row.
@@ -56,8 +61,8 @@ struct Session {
     window: Span,
     /// Its rows are linked from the first to the last.
     rows: (RowPlace, RowPlace),
-    /// The next open session of the key.
-    next: u32,
+    /// How many sessions were opened before it.
+    sequence: u64,
     /// Whether it has become part of another one.
     is_gone: bool,
 }
@@ -83,6 +88,8 @@ impl SessionAssign {
             keys: SessionKeys::new(&keys, spec.gap_ms, context.key_group_count)?,
             sessions: Pages::default(),
             free: Vec::new(),
+            earlier: BTreeMap::new(),
+            opened: 0,
             due: Timers::default(),
             closed: VecDeque::new(),
             rows: HeldRows::new(input.clone(), spec.keys.clone()),
@@ -127,57 +134,98 @@ impl SessionAssign {
     /// Puts a row into the sessions that it touches, which become one, or into a new one unless that is
     /// over. Returns whether it has found its place.
     fn join_session(&mut self, group: u32, window: Span, place: RowPlace, is_over: bool) -> bool {
-        let mut joined = NONE;
-        let (mut before, mut at) = (NONE, self.keys.first[group as usize]);
-        while at != NONE {
-            let session = self.sessions[at as usize];
-            let touches = session.window.start <= window.end && window.start <= session.window.end;
-            if !touches {
-                (before, at) = (at, session.next);
-            } else if joined == NONE {
-                self.rows.link(session.rows.1, place);
-                let known = &mut self.sessions[at as usize];
-                known.rows.1 = place;
-                known.window.start = known.window.start.min(window.start);
-                known.window.end = known.window.end.max(window.end);
-                joined = at;
-                (before, at) = (at, session.next);
-            } else {
-                self.rows.link(self.sessions[joined as usize].rows.1, session.rows.0);
-                let known = &mut self.sessions[joined as usize];
-                known.rows.1 = session.rows.1;
-                known.window.start = known.window.start.min(session.window.start);
-                known.window.end = known.window.end.max(session.window.end);
-                self.sessions[at as usize].is_gone = true;
-                self.unlink(group, before, session.next);
-                at = session.next;
+        let Some(last) = self.last_touched(group, window) else {
+            if !is_over {
+                self.open(group, window, place);
             }
+            return !is_over;
+        };
+        if self.sessions[last as usize].window.start <= window.start {
+            self.extend(last, window, (place, place));
+            return true;
         }
-        if joined == NONE && !is_over {
-            self.open(group, window, place);
+        // The start changes. A session is at least a gap long, so the row touches one more at most.
+        self.unlist(last);
+        let (mut joined, mut other) = (last, None);
+        if let Some(before) = self.last_touched(group, window) {
+            self.unlist(before);
+            let sequence = |number: u32| self.sessions[number as usize].sequence;
+            // The rows of the newer session come first.
+            let is_newer = sequence(before) > sequence(last);
+            (joined, other) = if is_newer { (before, Some(last)) } else { (last, Some(before)) };
         }
-        joined != NONE || !is_over
+        self.extend(joined, window, (place, place));
+        if let Some(other) = other {
+            let other = &mut self.sessions[other as usize];
+            other.is_gone = true;
+            let Session { window, rows, .. } = *other;
+            self.extend(joined, window, rows);
+        }
+        self.list(joined);
+        true
+    }
+
+    /// Returns the last open session of a key that overlaps or adjoins `window`.
+    #[inline]
+    fn last_touched(&self, group: u32, window: Span) -> Option<u32> {
+        work::count(1);
+        let mut number = Some(self.keys.latest[group as usize]).filter(|it| *it != NONE)?;
+        if self.sessions[number as usize].window.start > window.end {
+            let earlier = (group, TimestampMs::MIN)..=(group, window.end);
+            number = *self.earlier.range(earlier).next_back()?.1;
+        }
+        (window.start <= self.sessions[number as usize].window.end).then_some(number)
+    }
+
+    /// Appends linked rows to a session and widens it to cover their window.
+    #[inline]
+    fn extend(&mut self, number: u32, window: Span, (first, last): (RowPlace, RowPlace)) {
+        let session = &mut self.sessions[number as usize];
+        self.rows.link(session.rows.1, first);
+        session.rows.1 = last;
+        session.window.start = session.window.start.min(window.start);
+        session.window.end = session.window.end.max(window.end);
     }
 
     fn open(&mut self, group: u32, window: Span, place: RowPlace) {
-        let next = self.keys.first[group as usize];
-        let session = Session { group, window, rows: (place, place), next, is_gone: false };
+        let sequence = self.opened;
+        self.opened += 1;
+        let session = Session { group, window, rows: (place, place), sequence, is_gone: false };
         let number = self.free.pop().unwrap_or(self.sessions.len() as u32);
         if number as usize == self.sessions.len() {
             self.sessions.push(session);
         } else {
             self.sessions[number as usize] = session;
         }
-        self.keys.first[group as usize] = number;
+        self.list(number);
         self.due.set(window.end, number);
     }
 
-    /// Takes the session between two others out of a key's.
-    fn unlink(&mut self, group: u32, before: u32, next: u32) {
-        if before == NONE {
-            self.keys.first[group as usize] = next;
+    /// Adds a session to the open sessions of its key.
+    fn list(&mut self, mut number: u32) {
+        work::count(1);
+        let start = |number: u32| self.sessions[number as usize].window.start;
+        let group = self.sessions[number as usize].group;
+        let latest = &mut self.keys.latest[group as usize];
+        if *latest == NONE || start(*latest) < start(number) {
+            std::mem::swap(latest, &mut number);
+        }
+        if number != NONE {
+            self.earlier.insert((group, start(number)), number);
+        }
+    }
+
+    /// Removes a session from the open sessions of its key.
+    fn unlist(&mut self, number: u32) {
+        work::count(1);
+        let Session { group, window, .. } = self.sessions[number as usize];
+        let latest = &mut self.keys.latest[group as usize];
+        if *latest == number {
+            let earlier = (group, TimestampMs::MIN)..(group, window.start);
+            let before = self.earlier.range(earlier).next_back().map(|(key, _)| *key);
+            *latest = before.and_then(|key| self.earlier.remove(&key)).unwrap_or(NONE);
         } else {
-            self.sessions[before as usize].next = next;
+            self.earlier.remove(&(group, window.start));
         }
     }
 
@@ -194,11 +242,7 @@ impl SessionAssign {
                 continue;
             }
             self.closed.push_back((session.window, session.rows.0));
-            let (mut before, mut at) = (NONE, self.keys.first[session.group as usize]);
-            while at != number {
-                (before, at) = (at, self.sessions[at as usize].next);
-            }
-            self.unlink(session.group, before, session.next);
+            self.unlist(number);
             self.keys.fire(session.group, session.window.end);
         }
         self.keys.forget(passed);
@@ -308,6 +352,8 @@ impl Operator for SessionAssign {
     fn memory_bytes(&self) -> usize {
         self.keys.memory_bytes()
             + self.sessions.memory_bytes()
+            // The nodes of a tree are at least half full.
+            + 2 * self.earlier.len() * size_of::<((u32, TimestampMs), u32)>()
             + self.due.memory_bytes()
             + self.rows.memory_bytes()
     }

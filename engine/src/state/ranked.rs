@@ -131,28 +131,37 @@ impl RankedRows {
         }
     }
 
-    /// Adds so many copies of a row, or takes them away.
-    pub(crate) fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) {
+    /// Adds so many copies of a row, or takes them away. Returns the row with the copies that it has
+    /// then. Its place stays readable until the gaps are [closed](RowBytes::closed).
+    pub(crate) fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) -> RankedRow {
         match self {
-            Self::None => *self = Self::One(bytes.put(row, copies)),
+            Self::None => {
+                let added = bytes.put(row, copies);
+                *self = Self::One(added);
+                added
+            }
             Self::One(one) if bytes.get(one.place) == row => {
                 one.copies += copies;
-                if one.copies == 0 {
-                    bytes.gaps_bytes += one.place.length();
+                let added = *one;
+                if added.copies == 0 {
+                    bytes.gaps_bytes += added.place.length();
                     *self = Self::None;
                 }
+                added
             }
             Self::One(one) => {
                 let mut many =
                     ManyRows { runs: vec![vec![*one]], rows: 1, copies: one.copies.into() };
-                many.add(bytes, row, copies);
+                let added = many.add(bytes, row, copies);
                 *self = Self::Many(Box::new(many));
+                added
             }
             Self::Many(many) => {
-                many.add(bytes, row, copies);
+                let added = many.add(bytes, row, copies);
                 if many.runs.is_empty() {
                     *self = Self::None;
                 }
+                added
             }
         }
     }
@@ -196,6 +205,30 @@ impl RankedRows {
         }
     }
 
+    /// Returns the rows before `row`, nearest first, and the rows from `row` on, in order.
+    pub(crate) fn around<'a>(
+        &'a self,
+        bytes: &RowBytes,
+        row: &[u8],
+    ) -> (
+        impl Iterator<Item = &'a RankedRow> + use<'a>,
+        impl Iterator<Item = &'a RankedRow> + use<'a>,
+    ) {
+        let none: &[Vec<RankedRow>] = &[];
+        let (earlier, (before, after), later) = match self {
+            Self::None => (none, (&[][..], &[][..]), none),
+            Self::One(one) => {
+                let index = usize::from(bytes.get(one.place) < row);
+                (none, std::slice::from_ref(one).split_at(index), none)
+            }
+            Self::Many(many) => {
+                let (at, Ok(index) | Err(index)) = many.search(bytes, row);
+                (&many.runs[..at], many.runs[at].split_at(index), &many.runs[at + 1..])
+            }
+        };
+        (earlier.iter().flatten().chain(before).rev(), after.iter().chain(later.iter().flatten()))
+    }
+
     /// Returns an estimate of the bytes that it holds beside itself.
     pub(crate) fn memory_bytes(&self) -> usize {
         match self {
@@ -219,28 +252,32 @@ impl ManyRows {
         (at, self.runs[at].binary_search_by(|other| bytes.get(other.place).cmp(row)))
     }
 
-    fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) {
+    fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) -> RankedRow {
         self.copies += i64::from(copies);
         let (at, place) = self.search(bytes, row);
         let run = &mut self.runs[at];
         match place {
             Ok(index) => {
                 run[index].copies += copies;
-                if run[index].copies == 0 {
+                let added = run[index];
+                if added.copies == 0 {
                     bytes.gaps_bytes += run.remove(index).place.length();
                     self.rows -= 1;
                     if run.is_empty() {
                         self.runs.remove(at);
                     }
                 }
+                added
             }
             Err(index) => {
-                run.insert(index, bytes.put(row, copies));
+                let added = bytes.put(row, copies);
+                run.insert(index, added);
                 self.rows += 1;
                 if run.len() > RUN_ROWS_MAX {
                     let rest = run.split_off(RUN_ROWS_MAX / 2);
                     self.runs.insert(at + 1, rest);
                 }
+                added
             }
         }
     }

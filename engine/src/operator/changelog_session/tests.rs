@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::super::testing::Harness;
+use super::super::work;
 use super::*;
 use crate::graph::{OperatorSpec, SessionAssignSpec};
 
@@ -89,6 +90,44 @@ fn keys_whose_rows_have_gone_or_fired_are_forgotten() {
     }
     let (first, second) = held.split_at(held.len() / 2);
     assert!(second.iter().max() <= first.iter().max().map(|bytes| bytes * 9 / 8).as_ref());
+}
+
+#[test]
+fn a_retraction_does_not_reread_the_rows_of_its_session() {
+    work::assert_near_linear(100, |count| {
+        let mut test = sessions();
+        for time in 0..count as i64 {
+            test.rows(&format!("+ 1 {time} +I\n+ 1 {time} +I"));
+            test.rows(&format!("+ 1 {} -U", time / 2));
+            test.rows(&format!("+ 1 {} +U\n+ 1 {time} -D", time / 2));
+            test.watermark(time);
+        }
+        test.watermark(i64::MAX);
+        assert_eq!(test.lines().len(), count);
+    });
+}
+
+#[test]
+fn firing_a_session_does_not_reread_the_other_open_sessions() {
+    work::assert_near_linear(100, |count| {
+        let mut test = sessions();
+        let lines: Vec<_> = (0..count).map(|nth| format!("+ 1 {} +I", 100 * nth)).collect();
+        test.rows(&lines.join("\n"));
+        for nth in 1..=count {
+            test.watermark(100 * nth as i64);
+            assert_eq!(test.lines().len(), 1);
+        }
+    });
+}
+
+#[test]
+fn many_sessions_of_a_key_fire_a_batch_at_a_time() {
+    let mut test = sessions();
+    let lines: Vec<_> = (0..20_000).map(|nth| format!("+ 1 {} +I", 100 * nth)).collect();
+    test.rows(&lines.join("\n"));
+    test.watermark(i64::MAX);
+    assert_eq!(test.most_rows_at_once(), TARGET_BATCH_ROWS);
+    assert_eq!(test.batches().iter().map(Batch::num_rows).sum::<usize>(), lines.len());
 }
 
 proptest! {

@@ -30,8 +30,8 @@ const VERSION: u16 = 1;
 pub(in crate::operator) struct SessionKeys {
     table: KeyedTable,
     gap_ms: i64,
-    /// The first open session of each key.
-    pub(super) first: Pages<u32>,
+    /// The latest open session of each key.
+    pub(super) latest: Pages<u32>,
     fired: Pages<Option<TimestampMs>>,
     /// When keys may be forgotten.
     due: Timers,
@@ -43,8 +43,8 @@ pub(in crate::operator) struct SessionKeys {
 impl SessionKeys {
     pub(crate) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
         let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
-        let (first, fired, due, forgotten) = Default::default();
-        Ok(Self { table, gap_ms, first, fired, due, forgotten, key_group_count })
+        let (latest, fired, due, forgotten) = Default::default();
+        Ok(Self { table, gap_ms, latest, fired, due, forgotten, key_group_count })
     }
 
     /// Returns the ids of the keys of rows.
@@ -56,7 +56,7 @@ impl SessionKeys {
     ) -> Result<Vec<u32>> {
         let mut ids = Vec::new();
         self.table.intern(rows, keys, hashes, &mut ids)?;
-        self.first.grow(self.table.id_bound(), || NONE);
+        self.latest.grow(self.table.id_bound(), || NONE);
         self.fired.grow(self.table.id_bound(), || None);
         Ok(ids)
     }
@@ -73,7 +73,7 @@ impl SessionKeys {
     }
 
     fn is_unused(&self, id: u32) -> bool {
-        self.first[id as usize] == NONE && self.fired[id as usize].is_none()
+        self.latest[id as usize] == NONE && self.fired[id as usize].is_none()
     }
 
     /// Notes that a session has fired.
@@ -86,7 +86,8 @@ impl SessionKeys {
     /// Notes whether a key has rows, for one who does not list its sessions here.
     pub(crate) fn set_open(&mut self, id: u32, is_open: bool) {
         let was_open =
-            std::mem::replace(&mut self.first[id as usize], if is_open { 0 } else { NONE }) != NONE;
+            std::mem::replace(&mut self.latest[id as usize], if is_open { 0 } else { NONE })
+                != NONE;
         if let Some(end) = self.fired[id as usize].filter(|_| was_open && !is_open) {
             self.due.set(end.saturating_add(self.gap_ms), id);
         }
@@ -96,7 +97,7 @@ impl SessionKeys {
     pub(crate) fn forget(&mut self, passed: TimestampMs) {
         for id in self.due.take_due(passed) {
             let is_old = |end: &mut TimestampMs| end.saturating_add(self.gap_ms) <= passed;
-            if self.first[id as usize] == NONE
+            if self.latest[id as usize] == NONE
                 && let Some(end) = self.fired[id as usize].take_if(is_old)
             {
                 let group = self.table.key_groups(&[id], self.key_group_count)[0];
@@ -156,7 +157,7 @@ impl SessionKeys {
     /// Returns an estimate of the bytes that it holds.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.table.memory_bytes()
-            + self.first.memory_bytes()
+            + self.latest.memory_bytes()
             + self.fired.memory_bytes()
             + self.due.memory_bytes()
     }

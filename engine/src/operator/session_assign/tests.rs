@@ -121,6 +121,35 @@ fn a_row_is_written_once_however_long_it_waits() {
     assert_eq!(test.delta_rows(), 0);
 }
 
+#[test]
+fn merged_sessions_keep_the_rows_of_the_newer_one_first() {
+    for (first, second) in [(100, 120), (120, 100)] {
+        let mut test = sessions(vec![0]);
+        test.rows(&format!("+ 1 {first} 0\n + 1 {second} 1\n + 1 110 2"));
+        test.watermark(i64::MAX);
+        let rows = [(second, 1), (110, 2), (first, 0)];
+        assert_eq!(test.lines(), rows.map(|(time, n)| format!("+ 1 {time} {n} 100 130 129")));
+    }
+}
+
+#[test]
+fn work_is_linear_in_the_open_sessions_of_a_key() {
+    let orders: [fn(usize, usize) -> usize; 3] =
+        [|nth, _| nth, |nth, count| count - 1 - nth, |nth, count| nth * 7919 % count];
+    for order in orders {
+        work::assert_near_linear(200, |count| {
+            let mut test = sessions(vec![0]);
+            for nth in 0..count {
+                test.rows(&format!("+ 1 {} 0", 100 * order(nth, count)));
+            }
+            for nth in 1..=count {
+                test.watermark(100 * nth as i64);
+            }
+            assert_eq!(test.lines().len(), count);
+        });
+    }
+}
+
 /// Cuts sorted times of one key into sessions.
 fn expected(rows: &[(i64, i64)]) -> Vec<String> {
     let mut lines = Vec::new();
