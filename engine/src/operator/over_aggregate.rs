@@ -1,5 +1,7 @@
 //! Functions OVER the rows of each key.
 
+mod excerpt;
+
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_plan::windows::create_window_expr;
 
+use self::excerpt::{Change, excerpt, reach};
 use super::aggregate::conform;
 use super::ordered_groups::{Order, OrderedGroups};
 use super::{Operator, OperatorContext, Output};
@@ -26,9 +29,9 @@ use crate::{Error, Result};
 
 /// Keeps the rows of each key in order, and passes them on with what DataFusion's functions say of them.
 ///
-/// A row may change the results of any others of its key. So what was emitted of a key is computed once
-/// more before it changes, and again at the next flush, which emits the rows whose results differ. Where
-/// only final rows are wanted, they are computed once, when the input has ended.
+/// A row may change the results of other rows of its key. A flush computes an [`excerpt()`] around the
+/// changed rows as it was and as it is, and emits the rows whose results differ. If only final rows are
+/// wanted, they are computed once, when the input has ended.
 pub(super) struct OverAggregate {
     spec: OverAggregateSpec,
     calls: Vec<Arc<dyn WindowExpr>>,
@@ -36,10 +39,16 @@ pub(super) struct OverAggregate {
     groups: OrderedGroups,
     /// Makes results comparable.
     converter: RowConverter,
-    /// Those that may have changed since the last flush, with what was emitted of them.
-    dirty: Vec<(u32, Computed)>,
-    is_dirty: Pages<bool>,
-    emits: bool,
+    /// The greatest [reach] of the calls.
+    reach: Option<usize>,
+    /// The groups that have changed since the last flush, with their changes unless only final rows
+    /// are wanted.
+    dirty: Vec<(u32, Vec<Change>)>,
+    /// The index of each group in `dirty`.
+    dirty_index: Pages<Option<u32>>,
+    change_count: usize,
+    /// How many of the dirty groups the current flush has done.
+    flushed: usize,
     is_over: bool,
 }
 
@@ -91,20 +100,16 @@ impl OverAggregate {
                 .map_err(|error| Error::Invalid(format!("compare results: {error}")))?,
             spec: spec.clone(),
             output: node.output.clone(),
+            reach: spec.calls.iter().try_fold(0, |most, call| Some(reach(call)?.max(most))),
             dirty: Vec::new(),
-            is_dirty: Pages::default(),
-            emits,
+            dirty_index: Pages::default(),
+            change_count: 0,
+            flushed: 0,
             is_over: false,
         })
     }
 
-    fn compute(&self, id: u32) -> Result<Computed> {
-        let mut places = Vec::new();
-        self.groups.group(id).visit(|row| {
-            let copies = usize::try_from(row.copies).unwrap_or(0);
-            places.extend(std::iter::repeat_n(row.place, copies));
-            true
-        });
+    fn compute(&self, id: u32, places: Vec<Place>) -> Result<Computed> {
         if places.is_empty() {
             let comparable = self.converter.empty_rows(0, 0);
             return Ok(Computed { places, results: Vec::new(), comparable });
@@ -125,17 +130,28 @@ impl OverAggregate {
         Ok(Computed { places, results, comparable })
     }
 
-    fn touch(&mut self, id: u32) -> Result<()> {
-        if !std::mem::replace(&mut self.is_dirty[id as usize], true) {
-            let before = if self.emits {
-                self.compute(id)?
-            } else {
-                let comparable = self.converter.empty_rows(0, 0);
-                Computed { places: Vec::new(), results: Vec::new(), comparable }
-            };
-            self.dirty.push((id, before));
+    /// Marks a group as dirty and returns its changes.
+    fn touch(&mut self, id: u32) -> &mut Vec<Change> {
+        self.dirty_index.grow(self.groups.bound(), || None);
+        let index = self.dirty_index[id as usize].get_or_insert_with(|| {
+            self.dirty.push((id, Vec::new()));
+            self.dirty.len() as u32 - 1
+        });
+        &mut self.dirty[*index as usize].1
+    }
+
+    /// Returns the rows to compute of a dirty group, as they were and as they are.
+    fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> [Vec<Place>; 2] {
+        if self.spec.emit != Emit::Final {
+            return excerpt(&self.groups, id, &mut changes, self.reach);
         }
-        Ok(())
+        let mut places = Vec::new();
+        self.groups.group(id).visit(|row| {
+            let copies = usize::try_from(row.copies).unwrap_or(0);
+            places.extend(std::iter::repeat_n(row.place, copies));
+            true
+        });
+        [Vec::new(), places]
     }
 
     /// Adds what the rows of a group differ in from those before.
@@ -253,11 +269,12 @@ impl Operator for OverAggregate {
             return Err(Error::Internal("OverAggregate is told of insertions only".to_owned()));
         }
         let ids = self.groups.find(&rows, now)?;
-        self.is_dirty.grow(self.groups.bound(), || false);
+        let emits_changes = self.spec.emit != Emit::Final;
         for (row, id) in ids.into_iter().enumerate() {
-            self.touch(id)?;
-            let weight = weights.as_ref().map_or(1, |weights| weights.value(row));
-            self.groups.add(id, row, weight.into());
+            let copies = weights.as_ref().map_or(1, |weights| weights.value(row)).into();
+            let added = self.groups.add(id, row, copies).filter(|_| emits_changes);
+            self.change_count += usize::from(added.is_some());
+            self.touch(id).extend(added.map(|added| Change { place: added.place, copies }));
         }
         Ok(())
     }
@@ -267,16 +284,18 @@ impl Operator for OverAggregate {
         if watermark < Watermark::MAX {
             return Ok(Watermark::MIN);
         }
-        self.emits = true;
-        self.flush(out)?;
         self.is_over = true;
+        self.flush(out)?;
         Ok(watermark)
     }
 
     fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
         if self.groups.next_sweep().is_some_and(|sweep| sweep <= now) {
             self.flush(out)?;
-            self.groups.sweep(now);
+            // If the flush has paused, the timer stays due.
+            if self.dirty.is_empty() {
+                self.groups.sweep(now);
+            }
         }
         Ok(None)
     }
@@ -290,26 +309,30 @@ impl Operator for OverAggregate {
     }
 
     fn flush(&mut self, out: &mut Output) -> Result<()> {
-        if !self.emits || self.dirty.is_empty() {
-            return Ok(());
-        }
-        let dirty = std::mem::take(&mut self.dirty);
-        let ids: Vec<u32> = dirty.iter().map(|(id, _)| *id).collect();
-        let mut changes = Changes::default();
-        for (id, before) in dirty {
-            let after = self.compute(id)?;
-            self.compare(id, before, after, &mut changes);
-            self.is_dirty[id as usize] = false;
-            if changes.ids.len() >= TARGET_BATCH_ROWS {
-                self.emit(&mut changes, out)?;
-            }
-        }
-        self.emit(&mut changes, out)?;
-        self.groups.tidy(ids.into_iter());
-        Ok(())
+        let emits = self.is_over || self.spec.emit != Emit::Final;
+        if emits && !self.dirty.is_empty() { self.resume(out) } else { Ok(()) }
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let mut changes = Changes::default();
+        while changes.ids.len() < TARGET_BATCH_ROWS
+            && let Some((id, changed)) = self.dirty.get_mut(self.flushed)
+        {
+            let (id, changed) = (*id, std::mem::take(changed));
+            self.flushed += 1;
+            self.change_count -= changed.len();
+            self.dirty_index[id as usize] = None;
+            let [before, after] = self.rows_to_compute(id, changed);
+            self.compare(id, self.compute(id, before)?, self.compute(id, after)?, &mut changes);
+        }
+        self.emit(&mut changes, out)?;
+        if self.flushed < self.dirty.len() {
+            out.pause();
+        } else {
+            // This moves rows, so it waits until no change refers to one.
+            self.groups.tidy(std::mem::take(&mut self.dirty).into_iter().map(|(id, _)| id));
+            self.flushed = 0;
+        }
         Ok(())
     }
 
@@ -323,20 +346,20 @@ impl Operator for OverAggregate {
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         let restored = self.groups.restore(state)?;
-        self.is_dirty.grow(self.groups.bound(), || false);
-        if self.emits {
-            return Ok(());
+        if self.spec.emit == Emit::Final {
+            for id in restored {
+                self.touch(id);
+            }
         }
-        restored.into_iter().try_for_each(|id| self.touch(id))
+        Ok(())
     }
 
     fn memory_bytes(&self) -> usize {
-        let results = self.dirty.iter().flat_map(|(_, before)| &before.results);
-        let places = self.dirty.iter().map(|(_, before)| before.places.capacity());
         self.groups.memory_bytes()
-            + self.is_dirty.memory_bytes()
-            + places.sum::<usize>() * size_of::<Place>()
-            + results.map(Array::get_array_memory_size).sum::<usize>()
+            + self.dirty_index.memory_bytes()
+            + self.dirty.capacity() * size_of::<(u32, Vec<Change>)>()
+            // Lists are at least half full.
+            + 2 * self.change_count * size_of::<Change>()
     }
 
     fn counts(&self) -> Counts {

@@ -1,12 +1,13 @@
 use datafusion::common::ScalarValue;
 use datafusion::functions_aggregate::sum::sum_udaf;
-use datafusion::functions_window::lead_lag::lag_udwf;
+use datafusion::functions_window::lead_lag::{lag_udwf, lead_udwf};
 use datafusion::logical_expr::{
     WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
 };
 use proptest::prelude::*;
 
 use super::super::testing::{Harness, oracle, run_in_pieces, schema, table};
+use super::super::work;
 use super::*;
 use crate::graph::{OperatorSpec, SortKey};
 
@@ -70,6 +71,54 @@ fn final_rows_come_once_and_at_the_end() {
     test.rows("- a 9 1");
     test.end(0);
     test.expect("+ a 8 2 2 ~");
+}
+
+/// The values of the next row and of the second row before, by `v`.
+fn lead_and_lag() -> Harness {
+    let mut lag = call(WindowFunctionDefinition::WindowUDF(lag_udwf()), "p:int");
+    lag.args.push(lit(2_i64));
+    let spec = OverAggregateSpec {
+        keys: vec![0],
+        order_by: vec![SortKey { column: 1, descending: false, nulls_first: false }],
+        calls: vec![call(WindowFunctionDefinition::WindowUDF(lead_udwf()), "n:int"), lag],
+        input: RETRACT,
+        emit: Emit::Changes,
+    };
+    Harness::new(OperatorSpec::OverAggregate(spec), &[INPUT], &format!("{INPUT} n:int p:int"))
+}
+
+#[test]
+fn a_flush_computes_only_the_rows_near_the_changes() {
+    // In order, scattered, and all the same row.
+    let orders: [fn(usize, usize) -> usize; 3] =
+        [|nth, _| nth, |nth, count| nth * 7919 % count, |_, _| 0];
+    for order in orders {
+        for make in [lead_and_lag, || over(RETRACT, Emit::Changes)] {
+            work::assert_near_linear(100, |count| {
+                let mut test = make();
+                for nth in 0..count {
+                    test.rows(&format!("+ a {0} {0}", order(nth, count)));
+                    test.flush();
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn excerpts_of_a_large_group_give_the_results_of_the_whole() {
+    // Rows have up to three copies, and some are retracted before they are inserted.
+    let line = |sign: char, nth: usize| format!("{sign} a {0} {0}", nth * 7919 % 701);
+    let mut lines: Vec<String> = (0..1600).map(|nth| line('+', nth)).collect();
+    for nth in (0..1600).step_by(3) {
+        lines.insert(nth * 31 % lines.len(), line('-', nth));
+    }
+    let stays: Vec<String> = (0..1600).filter(|nth| nth % 3 != 0).map(|it| line('+', it)).collect();
+    let sql = "SELECT *, lead(f) OVER (ORDER BY v), lag(f, 2) OVER (ORDER BY v) FROM input";
+    let mut expected = oracle(&table(INPUT, &stays.join("\n")), sql);
+    expected.sort();
+    let pieces = [[(1, 0), (2, 0), (25, 0), (7, 0)].repeat(8), vec![(3, 1)]].concat();
+    assert_eq!(run_in_pieces(lead_and_lag(), &lines, &pieces), expected);
 }
 
 fn cell<T: ToString>(value: Option<T>) -> String {
