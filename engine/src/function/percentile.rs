@@ -1,12 +1,13 @@
 //! PERCENTILE_CONT and MEDIAN, interpolated between exact neighbours.
 
+mod accumulator;
+mod sorted_values;
+
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Float64Array, ListArray, RecordBatch};
-use arrow::buffer::OffsetBuffer;
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Field, FieldRef, Float64Type, Schema};
-use datafusion::common::{ScalarValue, exec_err, plan_err};
+use arrow::array::RecordBatch;
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use datafusion::common::{ScalarValue, plan_err};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::median::median_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
@@ -65,11 +66,8 @@ impl AggregateUDFImpl for Percentile {
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         let fraction = fraction_of(&args.exprs[1])?;
         let descending = args.order_bys.first().is_some_and(|order| order.options.descending);
-        Ok(Box::new(Numbers {
-            fraction: if descending { fraction.turned() } else { fraction },
-            distinct: args.is_distinct,
-            values: Vec::new(),
-        }))
+        let fraction = if descending { fraction.turned() } else { fraction };
+        Ok(accumulator::of_doubles(fraction, args.is_distinct))
     }
 
     fn supports_within_group_clause(&self) -> bool {
@@ -113,15 +111,12 @@ impl AggregateUDFImpl for Median {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        if args.expr_fields[0].data_type().is_decimal() {
-            let field = halved_field(&args.expr_fields[0]);
-            let of = field.data_type().clone();
-            let expr_fields = &[field];
-            let inner = median_udaf().accumulator(AccumulatorArgs { expr_fields, ..args })?;
-            return Ok(Box::new(Decimals { inner, of }));
-        }
-        let distinct = args.is_distinct;
-        Ok(Box::new(Numbers { fraction: Fraction::HALF, distinct, values: Vec::new() }))
+        let argument = args.expr_fields[0].data_type();
+        Ok(if argument.is_decimal() {
+            accumulator::of_decimals(halved(argument), args.is_distinct)
+        } else {
+            accumulator::of_doubles(Fraction::HALF, args.is_distinct)
+        })
     }
 }
 
@@ -137,43 +132,6 @@ fn halved(data_type: &DataType) -> DataType {
 
 fn halved_field(field: &FieldRef) -> FieldRef {
     Arc::new(Field::clone(field).with_data_type(halved(field.data_type())))
-}
-
-/// Decimals with that digit, by DataFusion.
-#[derive(Debug)]
-struct Decimals {
-    inner: Box<dyn Accumulator>,
-    of: DataType,
-}
-
-impl Accumulator for Decimals {
-    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.inner.update_batch(&[cast(&values[0], &self.of)?])
-    }
-
-    fn evaluate(&mut self) -> Result<ScalarValue> {
-        self.inner.evaluate()
-    }
-
-    fn size(&self) -> usize {
-        self.inner.size()
-    }
-
-    fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        self.inner.state()
-    }
-
-    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        self.inner.merge_batch(states)
-    }
-
-    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.inner.retract_batch(&[cast(&values[0], &self.of)?])
-    }
-
-    fn supports_retract_batch(&self) -> bool {
-        self.inner.supports_retract_batch()
-    }
 }
 
 fn is_number(data_type: &DataType) -> bool {
@@ -227,141 +185,5 @@ impl Fraction {
 
     fn turned(self) -> Self {
         Self { numerator: self.denominator - self.numerator, ..self }
-    }
-
-    /// Returns what lies so far between the first and the last of these values.
-    fn of(self, values: &mut [f64]) -> Option<f64> {
-        let steps = values.len().checked_sub(1)? as i128 * self.numerator;
-        let (below, rest) = (steps / self.denominator, steps % self.denominator);
-        let (_, below, above) = values.select_nth_unstable_by(below as usize, f64::total_cmp);
-        let below = *below;
-        if rest == 0 {
-            return Some(below);
-        }
-        let above = above.iter().copied().min_by(f64::total_cmp)?;
-        if above.total_cmp(&below).is_eq() {
-            return Some(below);
-        }
-        let part = rest as f64 / self.denominator as f64;
-        let width = above - below;
-        // The width of very large numbers is too large.
-        let far = width.is_infinite() && below.is_finite() && above.is_finite();
-        Some(if far { below * (1.0 - part) + above * part } else { below + width * part })
-    }
-}
-
-/// The numbers of a group.
-#[derive(Debug)]
-struct Numbers {
-    fraction: Fraction,
-    distinct: bool,
-    values: Vec<f64>,
-}
-
-impl Accumulator for Numbers {
-    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        let Some(numbers) = values[0].as_primitive_opt::<Float64Type>() else {
-            return exec_err!("expected numbers, not {}", values[0].data_type());
-        };
-        match numbers.null_count() {
-            0 => self.values.extend_from_slice(numbers.values()),
-            _ => self.values.extend(numbers.iter().flatten()),
-        }
-        Ok(())
-    }
-
-    fn evaluate(&mut self) -> Result<ScalarValue> {
-        let mut values = self.values.clone();
-        if self.distinct {
-            // As grouping has it: every NaN is the same, and so are both zeros.
-            values.iter_mut().filter(|value| value.is_nan()).for_each(|value| *value = f64::NAN);
-            values.sort_unstable_by(f64::total_cmp);
-            values.dedup_by(|value, kept| {
-                value.total_cmp(kept).is_eq() || (*value == 0.0 && *kept == 0.0)
-            });
-        }
-        Ok(ScalarValue::Float64(self.fraction.of(&mut values)))
-    }
-
-    fn size(&self) -> usize {
-        size_of_val(self) + self.values.capacity() * size_of::<f64>()
-    }
-
-    fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        let values = Float64Array::from(std::mem::take(&mut self.values));
-        let offsets = OffsetBuffer::from_lengths([values.len()]);
-        let field = Arc::new(Field::new_list_field(DataType::Float64, true));
-        let list = ListArray::try_new(field, offsets, Arc::new(values), None)?;
-        Ok(vec![ScalarValue::List(Arc::new(list))])
-    }
-
-    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        for list in states[0].as_list::<i32>().iter().flatten() {
-            self.update_batch(&[list])?;
-        }
-        Ok(())
-    }
-
-    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        // They leave in the order in which they came.
-        let leaving = values[0].len() - values[0].null_count();
-        self.values.drain(..leaving.min(self.values.len()));
-        Ok(())
-    }
-
-    fn supports_retract_batch(&self) -> bool {
-        true
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_between_are_interpolated_as_the_fraction_is_written() {
-        let nines = |last: f64| [vec![0.0; 9], vec![last]].concat();
-        for (fraction, mut values, expected) in [
-            (0.9, nines(1e9), 100_000_000.0),
-            (0.9, nines(1e300), 1e299),
-            (0.5, vec![4.0, 1.0, 2.0, 3.0], 2.5),
-            (0.0, vec![3.0, 1.0], 1.0),
-            (1.0, vec![3.0, 1.0], 3.0),
-            (0.3, vec![7.0], 7.0),
-            (0.5, vec![-1.7e308, 1.7e308], 0.0),
-        ] {
-            assert_eq!(Fraction::new(fraction).of(&mut values), Some(expected), "{fraction}");
-        }
-        let mut tenths: Vec<f64> = (0..=10).map(f64::from).collect();
-        for tenth in 0..=10 {
-            let fraction = Fraction::new(f64::from(tenth) / 10.0);
-            assert_eq!(fraction.of(&mut tenths), Some(f64::from(tenth)));
-            assert_eq!(fraction.turned().of(&mut tenths), Some(f64::from(10 - tenth)));
-        }
-        assert_eq!(Fraction::HALF.of(&mut []), None);
-        assert_eq!(Fraction::new(1e-300), Fraction { numerator: 0, denominator: 10_i128.pow(18) });
-    }
-
-    #[test]
-    fn a_state_goes_on_where_another_has_stopped() {
-        let numbers = |distinct| Numbers { fraction: Fraction::HALF, distinct, values: Vec::new() };
-        let values: ArrayRef = Arc::new(Float64Array::from(vec![Some(1.0), None, Some(1.0)]));
-        let more: ArrayRef = Arc::new(Float64Array::from(vec![4.0]));
-        for (distinct, expected) in [(false, 1.0), (true, 2.5)] {
-            let mut first = numbers(distinct);
-            first.update_batch(&[Arc::clone(&values)]).expect("takes numbers");
-            let state = first.state().expect("has a state")[0].to_array().expect("an array");
-            let mut second = numbers(distinct);
-            second.merge_batch(&[state]).expect("merges");
-            second.update_batch(&[Arc::clone(&more)]).expect("takes numbers");
-            assert_eq!(second.evaluate().expect("a value"), ScalarValue::Float64(Some(expected)));
-        }
-    }
-
-    #[test]
-    fn distinct_numbers_are_those_that_grouping_tells_apart() {
-        let values = vec![1.0, 1.0, 0.0, -0.0, f64::NAN, -f64::NAN, f64::NAN];
-        let mut numbers = Numbers { fraction: Fraction::HALF, distinct: true, values };
-        assert_eq!(numbers.evaluate().expect("a value"), ScalarValue::Float64(Some(1.0)));
     }
 }

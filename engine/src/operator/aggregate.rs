@@ -113,6 +113,12 @@ impl Aggregate {
             && self.constants.iter().all(is_present)
     }
 
+    /// Tells whether its accumulators can be evaluated repeatedly at little cost, keep their rows when
+    /// their state is taken, and can retract any row without a trace.
+    pub(super) fn is_incremental(&self) -> bool {
+        matches!(self.function.fun().name(), "median" | "percentile_cont")
+    }
+
     /// Returns the number of columns of its state.
     pub(super) fn state_columns(&self) -> usize {
         self.state.len()

@@ -73,8 +73,10 @@ impl Accumulated {
     /// Returns a group's state. Reading it may consume it, so it is given back at once.
     fn state_of(&mut self, id: u32) -> Result<Vec<ScalarValue>> {
         let state = self.group(id)?.accumulator.state().map_err(|error| self.failed(error))?;
-        let accumulator = self.of_state(&state)?;
-        self.group(id)?.accumulator = accumulator;
+        if !self.aggregate.is_incremental() {
+            let accumulator = self.of_state(&state)?;
+            self.group(id)?.accumulator = accumulator;
+        }
         Ok(state)
     }
 
@@ -121,10 +123,14 @@ impl Column for Accumulated {
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
         let mut results = Vec::with_capacity(ids.len());
         for id in ids {
-            // Evaluating may consume as well: a copy is evaluated.
-            let state = self.state_of(*id)?;
-            let mut copy = self.of_state(&state)?;
-            results.push(copy.evaluate().map_err(|error| self.failed(error))?);
+            let result = if self.aggregate.is_incremental() {
+                self.group(*id)?.accumulator.evaluate()
+            } else {
+                // Evaluating may consume as well: a copy is evaluated.
+                let state = self.state_of(*id)?;
+                self.of_state(&state)?.evaluate()
+            };
+            results.push(result.map_err(|error| self.failed(error))?);
         }
         column(results, || {
             let mut empty = self.aggregate.accumulator()?;

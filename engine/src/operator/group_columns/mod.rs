@@ -13,6 +13,8 @@ mod members;
 mod min_max;
 mod moments;
 mod ordered;
+#[cfg(test)]
+mod percentile_tests;
 mod recomputed;
 mod sum;
 mod values;

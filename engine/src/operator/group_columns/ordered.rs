@@ -43,8 +43,14 @@ impl<V: Values> Ordered<V> {
     }
 
     /// Adds to the count of a value. Counts may be negative for a while, when a row is taken
-    /// back before it has come.
-    fn add(&mut self, ids: &[u32], args: &[ArrayRef], count: impl Fn(usize) -> i64) -> Result<()> {
+    /// back before it has come. `added` is called with each row and the count that its value had.
+    pub(super) fn add(
+        &mut self,
+        ids: &[u32],
+        args: &[ArrayRef],
+        count: impl Fn(usize) -> i64,
+        mut added: impl FnMut(usize, i64),
+    ) -> Result<()> {
         let (groups, held_bytes) = (&mut self.groups, &mut self.held_bytes);
         self.values.each(args, |row, value| {
             let (Some(value), weight) = (value, count(row)) else { return };
@@ -53,7 +59,9 @@ impl<V: Values> Ordered<V> {
             }
             let group = &mut groups[ids[row] as usize];
             let before = group.len();
-            match group.get_mut(value) {
+            let known = group.get_mut(value);
+            added(row, known.as_deref().copied().unwrap_or(0));
+            match known {
                 Some(count) if *count + weight == 0 => {
                     group.remove(value);
                     *held_bytes -= V::heap_bytes(value);
@@ -94,7 +102,7 @@ impl<V: Values> Column for Ordered<V> {
     }
 
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
-        self.add(ids, args, |row| weights.map_or(1, |weights| i64::from(weights[row])))
+        self.add(ids, args, |row| weights.map_or(1, |weights| i64::from(weights[row])), |_, _| {})
     }
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
@@ -128,7 +136,7 @@ impl<V: Values> Column for Ordered<V> {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let (values, counts, groups) = unlist(ids, state)?;
-        self.add(&groups, &[values], |row| counts.value(row))
+        self.add(&groups, &[values], |row| counts.value(row), |_, _| {})
     }
 
     fn memory_bytes(&self) -> usize {
