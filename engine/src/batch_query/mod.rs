@@ -3,6 +3,7 @@
 //! Such a query keeps no state over a checkpoint: where it fails, it starts anew. What its
 //! operators hold is counted in the budget of the job, and nothing is written to disk.
 
+mod counting_join;
 mod memory;
 mod named;
 mod order;
@@ -168,7 +169,8 @@ async fn start(
         !rule.name().starts_with("FilterPushdown")
             && !["ProjectionPushdown", "aggregate_statistics"].contains(&rule.name())
     };
-    let rules = PhysicalOptimizer::new().rules.into_iter().filter(is_right).collect();
+    let mut rules: Vec<_> = PhysicalOptimizer::new().rules.into_iter().filter(is_right).collect();
+    rules.insert(0, Arc::new(counting_join::CountMatches));
     let state = SessionStateBuilder::new_with_default_features()
         .with_config(config)
         .with_physical_optimizer_rules(rules)

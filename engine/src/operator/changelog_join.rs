@@ -1,8 +1,13 @@
 //! Streams joined without a bound on time.
 
+mod counting;
+mod turned;
+
 use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
 
+use self::counting::Counting;
+use self::turned::{Turned, count_partners};
 use super::AT_ONCE;
 use super::join::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::join::cursor::Cursor;
@@ -10,13 +15,13 @@ use super::join::horizon::Expiry;
 use super::join::kept::{Arrived, Kept, KeptRows};
 use super::join::kept_state::Side;
 use super::join::keys::{hash_keys, without_nulls};
-use super::join::pairs::{Pairs, Stored};
+use super::join::pairs::Pairs;
+use super::join::repeats::Repeats;
 use super::join::shape::{JoinShape, Role};
 use super::join::weights::{changed, retractions_first, weighted};
 use super::{Operator, OperatorContext, Output};
-use crate::batch::Batch;
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogJoinSpec, OperatorNode};
-use crate::state::pages::Pages;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -39,6 +44,8 @@ pub(super) struct ChangelogJoin {
     has_ended: [bool; 2],
     key_groups: u16,
     probing: Option<Probing>,
+    repeats: Repeats,
+    counting: Option<Counting>,
     backlog: Backlog,
     /// Whether the input is ending, so that nothing may be put off.
     is_ending: bool,
@@ -55,7 +62,15 @@ struct Probing {
     alone: Option<Batch>,
     /// How many partners each row has found, where that counts.
     found: Vec<u32>,
-    cursor: Cursor,
+    rest: Rest,
+}
+
+/// What is left to do for a batch.
+enum Rest {
+    /// The candidates from the cursor on. The number is that of the candidates before it.
+    Pairs(Cursor, usize),
+    /// The left rows to review, if the join is [counting].
+    Review(Vec<u32>),
 }
 
 impl ChangelogJoin {
@@ -82,8 +97,11 @@ impl ChangelogJoin {
             )
         };
         let keys = <[_; 2]>::from(spec.on.iter().copied().unzip::<_, _, Vec<_>, Vec<_>>());
+        let sides = [kept(0)?, kept(1)?];
         Ok(Self {
-            sides: [kept(0)?, kept(1)?],
+            counting: Counting::new(&shape, spec.filter.as_ref(), &sides[1]),
+            repeats: Repeats::default(),
+            sides,
             shape,
             expiry: spec.horizon.map(|horizon| Expiry::new(horizon, &keys, context)),
             keys,
@@ -97,10 +115,17 @@ impl ChangelogJoin {
         })
     }
 
+    fn is_counting(&self) -> bool {
+        self.counting.as_ref().is_some_and(Counting::has_begun)
+    }
+
     /// Takes the oldest rows of the backlog, with their side and the hashes of their keys.
     fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
         let Some((side, mut batch)) = self.backlog.batches.pop_front() else { return Ok(None) };
         let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
+        if self.is_counting() {
+            return Ok(Some((side, batch, hashes)));
+        }
         self.sides[1 - side].prepare(hashes.len());
         let rows = self.sides[1 - side].probes_until(&hashes, CANDIDATES_AT_ONCE);
         if rows < hashes.len() {
@@ -115,34 +140,52 @@ impl ChangelogJoin {
     fn begin(&mut self, out: &mut Output) -> Result<()> {
         let Some((side, batch, hashes)) = self.next_rows()? else { return Ok(()) };
         let (arrived, alone) = self.admit(side, batch, hashes, out)?;
+        self.prepare_counts(side, &arrived)?;
         let arrived = self.sides[side].count(arrived, self.now)?;
         let partners = &self.sides[side].partners;
         let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
         self.emit_alone(side, &arrived, -1, had_partner, out)?;
         let rows = arrived.rows.num_rows();
-        let found = vec![0; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
-        self.probing = Some(Probing { side, arrived, alone, found, cursor: Cursor::default() });
+        let mut found = vec![0; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
+        let rest = if self.is_counting() {
+            Rest::Review(self.count_matches(side, &arrived, &mut found)?)
+        } else {
+            Rest::Pairs(Cursor::default(), 0)
+        };
+        self.probing = Some(Probing { side, arrived, alone, found, rest });
         Ok(())
     }
 
     /// Emits what comes of about a batch of candidates, or keeps the rows where there are no more.
     fn probe(&mut self, mut probing: Probing, out: &mut Output) -> Result<()> {
         let (side, hashes) = (probing.side, &probing.arrived.hashes);
-        let find = |row: usize, pairs: &mut Pairs| {
-            self.sides[1 - side].find(hashes[row], |stored| pairs.push(row as u32, stored));
-        };
-        if let Some(mut pairs) = probing.cursor.next(hashes.len(), find) {
-            self.backlog.candidates += pairs.len();
-            self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
-            self.probing = Some(probing);
-            return Ok(());
+        match &mut probing.rest {
+            Rest::Pairs(cursor, formed) => {
+                let find = |row: usize, pairs: &mut Pairs| {
+                    self.sides[1 - side].find(hashes[row], |it| pairs.push(row as u32, it));
+                };
+                if let Some(mut pairs) = cursor.next(hashes.len(), find) {
+                    *formed += pairs.len();
+                    self.backlog.candidates += pairs.len();
+                    self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
+                    self.probing = Some(probing);
+                    return Ok(());
+                }
+                self.counting.iter_mut().for_each(|it| it.note_pairs(hashes.len(), *formed));
+            }
+            Rest::Review(numbers) if !numbers.is_empty() => {
+                let some = numbers.split_off(numbers.len().saturating_sub(TARGET_BATCH_ROWS));
+                self.probing = Some(probing);
+                return self.review(&some, out);
+            }
+            Rest::Review(_) => {}
         }
         let Probing { arrived, alone, found, .. } = probing;
         self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
         if let Some(alone) = alone {
             out.push(alone)?;
         }
-        self.keep(side, arrived, &found)
+        self.keep(side, arrived, found)
     }
 
     /// Tells whether all rows of a side are joined.
@@ -228,69 +271,67 @@ impl ChangelogJoin {
     ) -> Result<()> {
         self.sides[1 - side].mark(&pairs.stored);
         let (other, shape) = (1 - side, &self.shape);
-        let Kept { rows, partners, is_tracked, .. } = &mut self.sides[other];
+        let kept = &mut self.sides[other];
         let decoded;
-        let (table, counted) = match rows {
+        let (table, ids) = match &kept.rows {
             KeptRows::Appended(appended) => (&appended.table, None),
             KeptRows::Counted(counted) => {
                 decoded = counted.decode(pairs)?;
-                (&decoded.0, Some((&**counted, decoded.1.as_slice())))
+                (&decoded.0, Some(&decoded.1))
             }
         };
         shape.verify(side, &arrived.rows, table, pairs)?;
-        let number = |stored: &Stored| match counted {
-            None => *stored,
-            Some((_, ids)) => ids[*stored as usize],
+        let joined = if shape.emits_pairs() && !pairs.is_empty() {
+            Some(changed(
+                shape.assemble(side, &arrived.rows, table, pairs)?,
+                arrived,
+                &pairs.probe,
+            )?)
+        } else {
+            None
         };
-        let turned = if *is_tracked {
-            count_partners(arrived, pairs, partners, number)
+        let mut copies: Option<Vec<usize>> = None;
+        if let Some(ids) = ids {
+            pairs.stored.iter_mut().for_each(|stored| *stored = ids[*stored as usize]);
+            copies = Some(pairs.stored.iter().map(|id| kept.copies(*id)).collect());
+        }
+        let turned = if kept.is_tracked {
+            count_partners(arrived, pairs, &mut kept.partners)
         } else {
             Turned::default()
         };
-        if let Some((counted, ids)) = counted {
-            counted.repeat_pairs(pairs, ids);
-        }
         if !found.is_empty() {
-            pairs.probe.iter().for_each(|row| found[*row as usize] += 1);
-        }
-        let emit_stored = |rows: &[Stored], has_partner: bool, weight: i8, out: &mut Output| {
-            let rows = match counted {
-                _ if !shape.roles[other].is_alone(has_partner) => Vec::new(),
-                None => rows.to_vec(),
-                Some((counted, ids)) => counted.repeat(rows.to_vec(), ids),
-            };
-            if rows.is_empty() {
-                return Ok(());
+            for (pair, row) in pairs.probe.iter().enumerate() {
+                found[*row as usize] += copies.as_ref().map_or(1, |copies| copies[pair] as u32);
             }
-            let rows = shape.stored_alone(other, table, &rows)?;
-            out.push(weighted(shape.marked(rows, has_partner)?, weight)?)
-        };
-        emit_stored(&turned.first, false, -1, out)?;
-        emit_stored(&turned.last, true, -1, out)?;
-        if shape.emits_pairs() && !pairs.is_empty() {
-            let rows = shape.assemble(side, &arrived.rows, table, pairs)?;
-            out.push(changed(rows, arrived, &pairs.probe)?)?;
         }
-        emit_stored(&turned.first, true, 1, out)?;
-        emit_stored(&turned.last, false, 1, out)
+        self.emit_turned(other, &turned, -1, out)?;
+        if let Some(joined) = joined {
+            self.repeats.push(joined, copies, out)?;
+        }
+        self.emit_turned(other, &turned, 1, out)
     }
 
-    /// Keeps rows that may find partners yet, or be taken back.
-    fn keep(&mut self, side: usize, arrived: Arrived, found: &[u32]) -> Result<()> {
-        let retracts = self.sides[side].retracts();
-        if !retracts && self.is_over(1 - side) {
+    /// Tells whether rows of a side may find partners yet, or be taken back.
+    fn keeps(&self, side: usize) -> bool {
+        self.sides[side].retracts() || !self.is_over(1 - side)
+    }
+
+    /// Keeps the rows that are still needed.
+    fn keep(&mut self, side: usize, mut arrived: Arrived, mut found: Vec<u32>) -> Result<()> {
+        if !self.keeps(side) {
             return Ok(());
         }
         // One partner that stays is enough.
         let is_settled = matches!(self.shape.roles[side], Role::Semi | Role::Anti | Role::Mark)
-            && !retracts
-            && !self.sides[1 - side].retracts();
-        if !is_settled || found.iter().all(|found| *found == 0) {
-            return self.sides[side].keep(&arrived, found, self.now);
+            && !self.sides.iter().any(Kept::retracts);
+        if is_settled && found.iter().any(|found| *found > 0) {
+            let rest = (0..found.len() as u32).filter(|row| found[*row as usize] == 0);
+            arrived = arrived.take(&rest.collect::<Vec<_>>())?;
+            found.retain(|found| *found == 0);
         }
-        let rest = (0..found.len() as u32).filter(|row| found[*row as usize] == 0);
-        let rest = rest.collect::<Vec<_>>();
-        self.sides[side].keep(&arrived.take(&rest)?, &vec![0; rest.len()], self.now)
+        self.sides[side].keep(&arrived, &found, self.now)?;
+        self.index_kept(side, &arrived)
     }
 
     /// Visits the rows of both sides, with what their state goes by.
@@ -307,46 +348,6 @@ impl ChangelogJoin {
             )
         })
     }
-}
-
-/// Rows that have turned from being alone to having partners, and back.
-#[derive(Default)]
-struct Turned {
-    /// They have got their first partner.
-    first: Vec<Stored>,
-    /// They have lost their last one.
-    last: Vec<Stored>,
-}
-
-/// Counts the partners that stored rows get and lose.
-fn count_partners(
-    arrived: &Arrived,
-    pairs: &Pairs,
-    partners: &mut Pages<u32>,
-    number: impl Fn(&Stored) -> u32,
-) -> Turned {
-    let mut turns: Vec<(u32, Stored)> = Vec::new();
-    for (probe, stored) in pairs.probe.iter().zip(&pairs.stored) {
-        let number = number(stored);
-        let count = &mut partners[number as usize];
-        let had_any = *count > 0;
-        // Those that were forgotten may have been counted no more.
-        let has_come = arrived.weight(*probe as usize) > 0;
-        *count = if has_come { *count + 1 } else { count.saturating_sub(1) };
-        if had_any != (*count > 0) {
-            turns.push((number, *stored));
-        }
-    }
-    turns.sort_by_key(|(number, _)| *number);
-    // Who has turned an even number of times is as before.
-    let turned = turns
-        .chunk_by(|(one, _), (other, _)| one == other)
-        .filter(|turns| turns.len() % 2 == 1)
-        .map(|turns| turns[0]);
-    let (first, last): (Vec<_>, Vec<_>) =
-        turned.partition(|(number, _)| partners[*number as usize] > 0);
-    let stored = |turned: Vec<(u32, Stored)>| turned.into_iter().map(|(_, it)| it).collect();
-    Turned { first: stored(first), last: stored(last) }
 }
 
 impl Operator for ChangelogJoin {
@@ -382,6 +383,7 @@ impl Operator for ChangelogJoin {
         for side in &mut self.sides {
             if side.next_sweep().is_some_and(|sweep| sweep <= now) {
                 side.sweep(now);
+                self.counting.iter_mut().for_each(|counting| counting.counts.clear());
             }
         }
         self.now = now;
@@ -400,6 +402,7 @@ impl Operator for ChangelogJoin {
 
     fn end(&mut self, port: usize, _out: &mut Output) -> Result<()> {
         self.has_ended[port] = true;
+        self.counting.iter_mut().for_each(|counting| counting.counts.clear());
         for side in 0..2 {
             if self.is_over(1 - side) {
                 self.sides[side].forget_appended();
@@ -413,7 +416,9 @@ impl Operator for ChangelogJoin {
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
-        if let Some(probing) = self.probing.take() {
+        if !self.repeats.is_empty() {
+            self.repeats.emit(out)?;
+        } else if let Some(probing) = self.probing.take() {
             self.probe(probing, out)?;
         }
         if self.probing.is_none() && (self.is_ending || self.backlog.is_full()) {
@@ -447,7 +452,9 @@ impl Operator for ChangelogJoin {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.sides.iter().map(Kept::memory_bytes).sum::<usize>() + self.backlog.memory_bytes()
+        self.sides.iter().map(Kept::memory_bytes).sum::<usize>()
+            + self.backlog.memory_bytes()
+            + self.counting.as_ref().map_or(0, |counting| counting.counts.memory_bytes())
     }
 
     fn counts(&self) -> Counts {

@@ -9,6 +9,7 @@ use super::join::cursor::Cursor;
 use super::join::keys::{
     SharedUnit, TimeColumn, hash_keys, split_by_mask, time_columns, without_late, without_nulls,
 };
+use super::join::match_counts::MatchCounts;
 use super::join::pairs::Pairs;
 use super::join::shape::{JoinShape, Marked};
 use super::join::state::{self, SideWriter};
@@ -40,6 +41,21 @@ pub(super) struct WindowJoin {
     late_rows: u64,
     writers: [SideWriter; 2],
     firing: Firing,
+    /// For NOT IN, the index by which a window is joined without forming pairs.
+    counts: Option<MatchCounts>,
+    /// What `windows` holds.
+    held_bytes: usize,
+}
+
+/// What a window takes beside the buffers of its rows, per column and in all. With HOP there may be
+/// as many windows as rows.
+const COLUMN_BYTES: usize = 256;
+const WINDOW_BYTES: usize = 2 * size_of::<[Table; 2]>();
+
+fn bytes_of(tables: &[Table; 2]) -> usize {
+    let columns = |table: &Table| table.batches().first().map_or(0, RecordBatch::num_columns);
+    let of_table = |table: &Table| table.memory_bytes() + columns(table) * COLUMN_BYTES;
+    WINDOW_BYTES + tables.iter().map(of_table).sum::<usize>()
 }
 
 /// How far the first window has been joined.
@@ -81,6 +97,25 @@ impl Firing {
         shape.settle_table(1, right, &std::mem::take(self).marks, out)?;
         Ok(true)
     }
+
+    /// Does the same by counting the right rows, and emits one left batch at a time.
+    fn count_on(
+        &mut self,
+        shape: &JoinShape,
+        counts: &mut MatchCounts,
+        tables: &[Table; 2],
+        out: &mut Output,
+    ) -> Result<bool> {
+        if let Some(rows) = tables[0].batches().get(self.batch) {
+            let found = counts.matched_among(rows, tables[1].batches())?;
+            shape.settle_alone(0, rows, &found, |_| true, out)?;
+            self.batch += 1;
+            return Ok(false);
+        }
+        counts.clear();
+        self.batch = 0;
+        Ok(true)
+    }
 }
 
 impl WindowJoin {
@@ -106,6 +141,8 @@ impl WindowJoin {
         ];
         let windows = [spec.left_window, spec.right_window].map(|(start, end)| vec![start, end]);
         Ok(Self {
+            counts: spec.filter.as_ref().and_then(|it| shape.match_counts(Some(it))),
+            held_bytes: 0,
             shape,
             group_keys: if spec.on.is_empty() { windows } else { keys.clone() },
             keys,
@@ -156,7 +193,11 @@ impl WindowJoin {
 
     fn add_to_window(&mut self, side: usize, end: i64, rows: &RecordBatch) -> Result<()> {
         let hashes = hash_keys(rows, &self.keys[side])?;
-        self.windows.entry(end).or_default()[side].push(rows, &hashes)
+        self.held_bytes -= self.windows.get(&end).map_or(0, bytes_of);
+        let tables = self.windows.entry(end).or_default();
+        let pushed = tables[side].push(rows, &hashes);
+        self.held_bytes += bytes_of(tables);
+        pushed
     }
 }
 
@@ -224,11 +265,20 @@ impl Operator for WindowJoin {
             .is_some_and(|end| self.is_over(*end, self.passed.for_all()))
             && let Some(mut window) = self.windows.first_entry()
         {
-            if !self.firing.go_on(&self.shape, window.get_mut(), out)? {
+            self.held_bytes -= bytes_of(window.get());
+            let is_done = match &mut self.counts {
+                Some(counts) => self.firing.count_on(&self.shape, counts, window.get(), out)?,
+                None => self.firing.go_on(&self.shape, window.get_mut(), out)?,
+            };
+            if is_done {
+                window.remove();
+            } else {
+                self.held_bytes += bytes_of(window.get());
+            }
+            if !is_done || !out.is_empty() {
                 out.pause();
                 break;
             }
-            window.remove();
         }
         Ok(())
     }
@@ -256,7 +306,7 @@ impl Operator for WindowJoin {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.windows.values().flatten().map(Table::memory_bytes).sum()
+        self.held_bytes + self.counts.as_ref().map_or(0, MatchCounts::memory_bytes)
     }
 
     fn counts(&self) -> Counts {
@@ -271,7 +321,8 @@ mod tests {
     use super::super::testing::{Harness, own_key};
     use super::*;
     use crate::graph::OperatorSpec;
-    use crate::operator::join::testing::{compare, greater};
+    use crate::operator::join::testing::{compare, greater, may_equal};
+    use crate::operator::work;
 
     fn spec(join_type: JoinType, on: Vec<(usize, usize)>) -> WindowJoinSpec {
         WindowJoinSpec { join_type, on, left_window: (2, 3), right_window: (2, 3), filter: None }
@@ -419,5 +470,29 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn not_in_is_decided_within_each_window_without_forming_pairs() {
+        work::assert_near_linear(50, |count| {
+            let filter = Some(may_equal(&[(1, 5)], false));
+            let mut test = join(WindowJoinSpec { filter, ..spec(JoinType::LeftAnti, vec![]) });
+            for n in 0..count {
+                test.rows_at(0, &format!("+ 0 {n} 0 10\n + 0 ~ 0 10\n + 0 {n} 10 20"));
+                test.rows_at(1, &format!("+ 0 {} 0 10\n + 0 ~ 10 20", n + 1));
+            }
+            test.rows_at(0, "+ 0 ~ 20 30");
+            test.watermark(29);
+            test.expect("+ 0 0 0 10\n + 0 ~ 20 30");
+            assert_eq!(test.operator().memory_bytes(), 0);
+        });
+    }
+
+    #[test]
+    fn the_operator_pauses_between_windows_without_matches() {
+        let mut test = join(spec(JoinType::Left, vec![(0, 0)]));
+        test.rows_at(0, "+ 1 5 0 10\n + 1 5 10 20\n + 1 5 20 30");
+        test.watermark(29);
+        assert_eq!((test.most_rows_at_once(), test.lines().len()), (1, 3));
     }
 }

@@ -9,7 +9,8 @@ use super::super::testing::Harness;
 use super::*;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::graph::{ChangelogMode, Horizon, OperatorSpec};
-use crate::operator::join::testing::{compare, greater};
+use crate::operator::join::testing::{compare, greater, may_equal};
+use crate::operator::work;
 
 const APPEND: ChangelogMode = ChangelogMode::AppendOnly;
 const RETRACT: ChangelogMode = ChangelogMode::Retract;
@@ -465,4 +466,117 @@ fn rows_that_trickle_in_expire_one_by_one() {
         test.rows_at(1, "+ 0\n + 1\n + 2\n + 3\n + 4");
         test.expect("+ 3 3\n + 4 4");
     }
+}
+
+#[test]
+fn the_copies_of_a_row_come_out_a_batch_at_a_time() {
+    let mut test = small(JoinType::Left, [RETRACT, APPEND]);
+    test.rows_at(0, &"+ 1 10\n".repeat(5000));
+    assert_eq!(standing(&mut test), 5000);
+    test.rows_at(1, &"+ 1 5\n".repeat(20));
+    assert_eq!(standing(&mut test), 20 * 5000 - 5000);
+    assert_eq!(test.most_rows_at_once(), TARGET_BATCH_ROWS);
+}
+
+const MODES: [[ChangelogMode; 2]; 4] =
+    [[APPEND, APPEND], [RETRACT, APPEND], [APPEND, RETRACT], [RETRACT, RETRACT]];
+
+#[tokio::test]
+async fn counting_gives_the_answer_of_a_batch_join() {
+    let predicates = [
+        (vec![], vec![(1, 5)], false, "(l.n = r.n) IS NOT FALSE"),
+        (vec![], vec![(0, 4)], true, "(l.k = r.k) IS NULL"),
+        (vec![(0, 0)], vec![(1, 5)], false, "l.k = r.k AND (l.n = r.n) IS NOT FALSE"),
+        (vec![], vec![(0, 4), (1, 5)], false, "(l.k = r.k AND l.n = r.n) IS NOT FALSE"),
+        (vec![], vec![(0, 4), (1, 5)], true, "(l.k = r.k AND l.n = r.n) IS NULL"),
+    ];
+    for (on, compared, is_null, condition) in predicates {
+        // With few rows, only some cases have a NULL on the right.
+        for (seed, rows) in [(1, 3), (2, 6), (3, 12), (4, 30)] {
+            let case = compare::Case::random(seed, rows);
+            for join_type in [JoinType::LeftAnti, JoinType::LeftSemi] {
+                let expected = case.expected(join_type, condition).await;
+                for inputs in MODES {
+                    let filter = Some(may_equal(&compared, is_null));
+                    let spec =
+                        ChangelogJoinSpec { on: on.clone(), filter, ..spec(join_type, inputs) };
+                    let found = run(spec, &case, seed);
+                    assert_eq!(found, expected, "{join_type} on {condition}, {inputs:?}, {seed}");
+                }
+            }
+        }
+    }
+}
+
+/// `k NOT IN (SELECT k …)`.
+fn not_in(inputs: [ChangelogMode; 2], ttl_ms: u64) -> Harness {
+    let filter = Some(may_equal(&[(0, 2)], false));
+    let spec = ChangelogJoinSpec { on: vec![], filter, ..spec(JoinType::LeftAnti, inputs) };
+    let sides = ["k:int n:int"; 2];
+    Harness::with_ports_and_ttl(OperatorSpec::ChangelogJoin(spec), &sides, sides[0], ttl_ms)
+}
+
+#[test]
+fn not_in_follows_the_nulls_of_both_sides() {
+    let mut test = not_in([APPEND, RETRACT], 0);
+    test.rows_at(0, "+ 1 0\n + 2 0\n + ~ 0");
+    test.expect("+ 1 0\n + 2 0\n + ~ 0");
+    test.rows_at(1, "+ 1 0");
+    test.expect("- 1 0\n - ~ 0");
+    test.rows_at(1, "+ ~ 0");
+    test.expect("- 2 0");
+    let state = test.snapshot();
+    let mut test = test.restored(&state, 0, 1);
+    test.rows_at(1, "- 1 0");
+    test.expect("");
+    test.rows_at(1, "- ~ 0\n + 2 0");
+    test.expect("+ 1 0");
+    test.rows_at(1, "- 2 0");
+    test.expect("+ 2 0\n + ~ 0");
+}
+
+#[test]
+fn not_in_forgets_the_expired_rows_of_both_sides() {
+    for inputs in MODES {
+        let mut test = not_in(inputs, 1000);
+        test.rows_at(0, "+ 1 0");
+        test.rows_at(1, "+ 2 0");
+        test.time(900);
+        test.rows_at(0, "+ 3 0");
+        test.expect("+ 1 0\n + 3 0");
+        test.time(1500);
+        test.rows_at(0, "+ 2 0");
+        test.rows_at(1, "+ 1 0\n + 3 0");
+        test.expect("+ 2 0\n - 3 0");
+    }
+}
+
+#[test]
+fn the_work_of_not_in_is_linear_with_nulls_and_duplicates() {
+    for inputs in MODES {
+        work::assert_near_linear(50, |count| {
+            let mut test = not_in(inputs, 0);
+            for n in 0..count {
+                test.rows_at(0, &format!("+ {} {n}\n + ~ {n}\n + 0 {n}", 2 * n + 1));
+                test.rows_at(1, &format!("+ {} {n}\n + 0 {n}", 2 * n));
+            }
+            assert_eq!(standing(&mut test), count as i64);
+        });
+    }
+}
+
+#[test]
+fn a_semi_join_with_a_hot_key_begins_to_count() {
+    work::assert_near_linear(300, |count| {
+        let mut test = small(JoinType::LeftSemi, [RETRACT, APPEND]);
+        test.rows_at(0, "+ 2 0");
+        for n in 0..count {
+            test.rows_at(0, &format!("+ 1 {n}"));
+            test.rows_at(1, &format!("+ 1 {n}"));
+        }
+        assert_eq!(standing(&mut test), count as i64);
+        test.rows_at(1, "+ 2 0");
+        test.rows_at(0, "- 1 0\n + 3 0");
+        test.expect("+ 2 0\n - 1 0");
+    });
 }

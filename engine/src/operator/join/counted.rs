@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 
 use super::kept::Arrived;
-use super::pairs::{Pairs, Stored};
+use super::pairs::Pairs;
 use super::table::Table;
 use crate::batch::record_batch;
 use crate::hash::hash_columns;
@@ -109,6 +109,11 @@ impl CountedRows {
         self.table.id_bound()
     }
 
+    /// Returns the numbers of the rows that are there.
+    pub(super) fn numbers(&self) -> Vec<u32> {
+        (0..self.copies.len() as u32).filter(|id| self.joined(*id) > 0).collect()
+    }
+
     /// Frees the rows of the last batch that are not there any more.
     pub(in crate::operator) fn free_gone(&mut self) {
         for id in &self.ids {
@@ -143,28 +148,8 @@ impl CountedRows {
             .map_err(|error| Error::compute("read the rows of a join", error))
     }
 
-    /// Repeats each pair as often as its row is there.
-    pub(in crate::operator) fn repeat_pairs(&self, pairs: &mut Pairs, ids: &[u32]) {
-        let copies = |stored: &Stored| self.joined(ids[*stored as usize]);
-        if pairs.stored.iter().all(|stored| copies(stored) == 1) {
-            return;
-        }
-        let once = std::mem::take(pairs);
-        for (probe, stored) in once.probe.into_iter().zip(once.stored) {
-            let copies = copies(&stored);
-            pairs.probe.extend(std::iter::repeat_n(probe, copies));
-            pairs.stored.extend(std::iter::repeat_n(stored, copies));
-        }
-    }
-
-    /// Repeats each row as often as it is there.
-    pub(in crate::operator) fn repeat(&self, rows: Vec<Stored>, ids: &[u32]) -> Vec<Stored> {
-        let repeated =
-            |stored: Stored| std::iter::repeat_n(stored, self.joined(ids[stored as usize]));
-        rows.into_iter().flat_map(repeated).collect()
-    }
-
-    fn joined(&self, id: u32) -> usize {
+    /// Returns how many copies of a row the other side has been joined with.
+    pub(super) fn joined(&self, id: u32) -> usize {
         // It is never below 0.
         self.copies[id as usize].joined as usize
     }

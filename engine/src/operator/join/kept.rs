@@ -136,6 +136,45 @@ impl Kept {
         }
     }
 
+    /// Returns the numbers of all rows that are there.
+    pub(in crate::operator) fn numbers(&self) -> Vec<u32> {
+        match &self.rows {
+            KeptRows::Appended(appended) => (0..appended.table.len() as u32).collect(),
+            KeptRows::Counted(counted) => counted.numbers(),
+        }
+    }
+
+    /// Returns the numbers of the rows that were [kept](Self::keep) last.
+    pub(in crate::operator) fn numbers_of_last(&self, arrived: &Arrived) -> Vec<u32> {
+        match &self.rows {
+            KeptRows::Appended(appended) => {
+                let end = appended.table.len() as u32;
+                (end - arrived.rows.num_rows() as u32..end).collect()
+            }
+            KeptRows::Counted(_) => arrived.ids.clone(),
+        }
+    }
+
+    /// Returns how many copies of a row are there.
+    pub(in crate::operator) fn copies(&self, number: u32) -> usize {
+        match &self.rows {
+            KeptRows::Appended(_) => 1,
+            KeptRows::Counted(counted) => counted.joined(number),
+        }
+    }
+
+    /// Gathers rows by their numbers, each once.
+    pub(in crate::operator) fn gather(
+        &self,
+        schema: &SchemaRef,
+        numbers: &[u32],
+    ) -> Result<RecordBatch> {
+        match &self.rows {
+            KeptRows::Appended(appended) => appended.table.gather(schema, numbers),
+            KeptRows::Counted(counted) => counted.rows(numbers),
+        }
+    }
+
     /// Prepares for so many probes.
     pub(in crate::operator) fn prepare(&mut self, probes: usize) {
         if let KeptRows::Appended(appended) = &mut self.rows {

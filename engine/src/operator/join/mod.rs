@@ -7,13 +7,16 @@
 
 mod appended;
 pub(super) mod backlog;
+mod comparison;
 pub(super) mod counted;
 pub(super) mod cursor;
 pub(super) mod horizon;
 pub(super) mod kept;
 pub(super) mod kept_state;
 pub(super) mod keys;
+pub(super) mod match_counts;
 pub(super) mod pairs;
+pub(super) mod repeats;
 pub(super) mod shape;
 pub(super) mod state;
 pub(super) mod table;

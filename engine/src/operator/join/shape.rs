@@ -11,11 +11,12 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
 
 use super::keys::{equal, not_distinct};
+use super::match_counts::MatchCounts;
 use super::pairs::{Pairs, Picked, Stored};
 use super::table::Table;
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{OperatorNode, OperatorSpec};
-use crate::operator::Output;
+use crate::operator::{Output, work};
 use crate::{Error, Result};
 
 /// What becomes of the rows of one side.
@@ -111,6 +112,24 @@ impl JoinShape {
         !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti | Role::Mark))
     }
 
+    /// Returns an index that does the join without pairs, if it emits left rows only and its `filter`
+    /// allows that.
+    pub(in crate::operator) fn match_counts(
+        &self,
+        filter: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> Option<MatchCounts> {
+        if self.emits_pairs() || !self.roles[0].is_tracked() {
+            return None;
+        }
+        let keys = [0, 1].map(|side| {
+            let column = |key: &usize| -> Arc<dyn PhysicalExpr> {
+                Arc::new(Column::new(self.schemas[side].field(*key).name(), *key))
+            };
+            self.keys[side].iter().map(column).collect()
+        });
+        MatchCounts::new(&self.schemas, keys, self.equal_nulls, filter)
+    }
+
     /// Keeps the candidates that join. `rows` are of side `side`, the table of the other.
     pub(in crate::operator) fn verify(
         &self,
@@ -119,6 +138,7 @@ impl JoinShape {
         table: &Table,
         pairs: &mut Pairs,
     ) -> Result<()> {
+        work::count(pairs.len());
         for (probe_key, stored_key) in self.keys[side].iter().zip(&self.keys[1 - side]) {
             let probe = Picked::of_batch(rows, &pairs.probe).column(*probe_key)?;
             let stored = Picked::of_table(table, &pairs.stored).column(*stored_key)?;
@@ -202,12 +222,7 @@ impl JoinShape {
         table: &Table,
         stored: &[Stored],
     ) -> Result<RecordBatch> {
-        let picked = Picked::of_table(table, stored);
-        let fields = self.schemas[side].fields().len();
-        let columns = (0..fields).map(|index| picked.column(index)).collect::<Result<Vec<_>>>()?;
-        let rows = record_batch(self.schemas[side].clone(), columns, stored.len())
-            .map_err(|error| Error::compute("gather the rows of a join", error))?;
-        self.alone(side, &rows)
+        self.alone(side, &table.gather(&self.schemas[side], stored)?)
     }
 
     fn output_rows(&self, columns: Vec<ArrayRef>, count: usize) -> Result<RecordBatch> {

@@ -2,10 +2,12 @@
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
+use arrow::datatypes::SchemaRef;
 use hashbrown::HashTable;
 
 use super::backlog::probes_until;
-use crate::batch::TARGET_BATCH_ROWS;
+use super::pairs::Picked;
+use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::held::{Ledger, Room};
 use crate::state::lists::Saved;
 use crate::views::compact;
@@ -55,6 +57,14 @@ impl Table {
     /// Returns the rows.
     pub(in crate::operator) fn batches(&self) -> &[RecordBatch] {
         &self.batches
+    }
+
+    /// Gathers rows by their numbers.
+    pub(super) fn gather(&self, schema: &SchemaRef, numbers: &[u32]) -> Result<RecordBatch> {
+        let picked = Picked::of_table(self, numbers);
+        let columns = (0..schema.fields().len()).map(|index| picked.column(index));
+        record_batch(schema.clone(), columns.collect::<Result<_>>()?, numbers.len())
+            .map_err(|error| Error::compute("gather the rows of a join", error))
     }
 
     /// Returns the rows' hashes.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNullExpr, lit};
+use datafusion::physical_expr::{PhysicalExpr, conjunction};
 
 /// Makes the condition `left > right` of two columns.
 pub(crate) fn greater(
@@ -16,6 +16,20 @@ pub(crate) fn greater(
     let left = Arc::new(Column::new(left, left_at));
     let right = Arc::new(Column::new(right, right_at));
     Arc::new(BinaryExpr::new(left, Operator::Gt, right))
+}
+
+/// Makes the predicate of NOT IN over pairs of columns: `(a = b AND …) IS NOT FALSE`, or `… IS NULL`.
+pub(crate) fn may_equal(columns: &[(usize, usize)], is_null: bool) -> Arc<dyn PhysicalExpr> {
+    let equal = |(left, right): &(usize, usize)| -> Arc<dyn PhysicalExpr> {
+        let [left, right] = [left, right].map(|at| Arc::new(Column::new("c", *at)));
+        Arc::new(BinaryExpr::new(right, Operator::Eq, left))
+    };
+    let all = conjunction(columns.iter().map(equal));
+    if is_null {
+        Arc::new(IsNullExpr::new(all))
+    } else {
+        Arc::new(BinaryExpr::new(all, Operator::IsDistinctFrom, lit(false)))
+    }
 }
 
 pub(crate) mod compare {
