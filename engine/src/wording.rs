@@ -19,8 +19,8 @@ use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
 pub use self::foreign::{in_plain_words, is_foreign};
 use crate::function::{
-    AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
-    RENAME_FIELDS, SORT_KEY, TO_COARSER, aggregate_name, operator_of,
+    AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS,
+    INTERVAL_TIMES, RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, operator_of,
 };
 
 /// Returns a type as SQL writes it, such as `ROW<a BIGINT, b STRING NOT NULL>`. Types without a
@@ -168,7 +168,16 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
     {
         return Some(path);
     }
+    if call.name() == STAGED {
+        let description =
+            call.args().first()?.downcast_ref::<Literal>()?.value().try_as_str()??;
+        let arguments: Vec<String> = call.args().iter().skip(3).map(expression_sql).collect();
+        return Some(format!("STAGED({description}; {})", arguments.join(", ")));
+    }
     let args: Vec<String> = call.args().iter().map(expression_sql).collect();
+    if call.name() == CHECKED_CONCAT {
+        return Some(args.join(" || "));
+    }
     if let (Some(op), [value, array]) = (operator_of(call.name()), args.as_slice()) {
         return Some(format!("{value} {op} ANY({array})"));
     }

@@ -10,7 +10,8 @@ use datafusion::common::{ScalarValue, exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
-use super::scalar::{Integers, Texts, called_by};
+use super::growing::{self, GROWING};
+use super::scalar::{Integers, Texts, called_by, is_wrapped};
 use crate::held::array_bytes;
 
 /// The functions that count from one number to another.
@@ -30,11 +31,24 @@ const MAX_TOGETHER: i64 = i32::MAX as i64;
 
 /// Bounds a function, if it is one of these.
 pub(super) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    let name = udf.name();
-    if [BOUNDED, OF_PLACES, COUNTING].iter().any(|functions| functions.contains(&name)) {
+    if has_size_limit(udf.name()) || OF_PLACES.contains(&udf.name()) {
         return called_by(call, udf);
     }
     udf
+}
+
+/// Tells whether a function can return values that are much larger than its arguments.
+#[must_use]
+pub fn has_size_limit(name: &str) -> bool {
+    [BOUNDED, COUNTING, GROWING].iter().any(|functions| functions.contains(&name))
+}
+
+/// Adds the size check to a function that DataFusion took from its own library instead of the
+/// registry. Returns `None` if the function has the check or needs none.
+#[must_use]
+pub fn with_size_limit(function: &Arc<ScalarUDF>) -> Option<Arc<ScalarUDF>> {
+    let lacks_check = GROWING.contains(&function.name()) && !is_wrapped(function);
+    lacks_check.then(|| called_by(call, Arc::clone(function)))
 }
 
 fn call(inner: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
@@ -44,6 +58,8 @@ fn call(inner: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue
         }
     } else if COUNTING.contains(&inner.name()) {
         return count(inner, args);
+    } else if GROWING.contains(&inner.name()) {
+        growing::check(inner.name(), &args)?;
     } else if let Some(lengths) = args.args.get_mut(1) {
         *lengths = from_zero(lengths)?;
         check(inner.name(), &args)?;
@@ -68,14 +84,7 @@ fn count(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
             let count = way.checked_div(i128::from(step))?.max(0);
             Some(i64::try_from(count.saturating_mul(8)).unwrap_or(i64::MAX))
         };
-        let together = (0..args.number_rows).try_fold(0_i64, |together, row| {
-            let bytes = bytes(row).unwrap_or(0);
-            let together = together.saturating_add(bytes);
-            (bytes <= MAX_LENGTH && together <= MAX_TOGETHER).then_some(together)
-        });
-        if together.is_none() {
-            return exec_err!("Range too large to materialize");
-        }
+        check_sizes(inner.name(), (0..args.number_rows).map(|row| bytes(row).unwrap_or(0)))?;
         return inner.invoke_with_args(args);
     }
     let (rows, given) = (args.number_rows, args.args.clone());
@@ -93,10 +102,7 @@ fn count(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
 }
 
 fn check(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
-    let text = |index: usize| match args.args.get(index) {
-        Some(text) => text.cast_to(&DataType::Utf8View, None),
-        None => Ok(ColumnarValue::Scalar(ScalarValue::Utf8View(Some(" ".to_owned())))),
-    };
+    let text = |index: usize| string_argument(args, index, " ");
     match name {
         "repeat" => {
             let texts = text(0)?;
@@ -117,6 +123,18 @@ fn check(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
             let of_row = |row| bytes.get(row).or(bytes.first()).copied().unwrap_or_default();
             check_rows(name, args, |row, count| count.saturating_mul(of_row(row)))
         }
+    }
+}
+
+/// Returns an argument as Utf8View, or `default` if the call omits it.
+pub(super) fn string_argument(
+    args: &ScalarFunctionArgs,
+    index: usize,
+    default: &str,
+) -> Result<ColumnarValue> {
+    match args.args.get(index) {
+        Some(text) => text.cast_to(&DataType::Utf8View, None),
+        None => Ok(ColumnarValue::Scalar(ScalarValue::Utf8View(Some(default.to_owned())))),
     }
 }
 
@@ -142,10 +160,15 @@ fn check_rows(
     bytes: impl Fn(usize, i64) -> i64,
 ) -> Result<()> {
     let lengths = Integers::new(args, 1)?;
+    let of_row = |row| lengths.get(row).map_or(0, |length| bytes(row, length));
+    check_sizes(name, (0..args.number_rows).map(of_row))
+}
+
+/// Checks the size of each value that a function would return for a batch, and their sum.
+pub(super) fn check_sizes(name: &str, sizes: impl IntoIterator<Item = i64>) -> Result<()> {
     let name = || name.to_uppercase();
     let mut together = 0_i64;
-    for row in 0..args.number_rows {
-        let bytes = lengths.get(row).map_or(0, |length| bytes(row, length));
+    for bytes in sizes {
         together = together.saturating_add(bytes);
         if bytes > MAX_LENGTH {
             return exec_err!(
@@ -154,7 +177,11 @@ fn check_rows(
             );
         }
         if together > MAX_TOGETHER {
-            return exec_err!("{} would make values that are too long together", name());
+            return exec_err!(
+                "{} would make values that are too long together, at most {MAX_TOGETHER} bytes \
+                 are possible for one batch of rows",
+                name()
+            );
         }
     }
     Ok(())
@@ -194,7 +221,7 @@ fn padded_bytes(text: &str, fill: &str, length: i64) -> i64 {
 
 /// Returns the bytes of each row's element that is repeated, or those of the one for all rows, as
 /// if texts were copied too: they are when rows are gathered.
-fn element_bytes(elements: &ColumnarValue) -> Result<Vec<i64>> {
+pub(super) fn element_bytes(elements: &ColumnarValue) -> Result<Vec<i64>> {
     // Elements are picked by numbers that are as wide.
     const LEAST: usize = size_of::<u64>();
     let array = match elements {

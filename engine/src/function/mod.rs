@@ -18,6 +18,7 @@ mod digest;
 mod element;
 mod epoch;
 mod floats;
+mod growing;
 mod interval;
 mod interval_arithmetic;
 mod lately;
@@ -38,6 +39,7 @@ mod sliding;
 mod sort_key;
 mod sql_typed;
 mod square_root;
+mod staged;
 mod sum;
 mod text;
 mod time;
@@ -54,13 +56,14 @@ pub(crate) use arithmetic::rounded_quotient;
 pub use arithmetic::{Arithmetic, CHECKED_CHAIN, LINK, chain_operators, operators_of_chain};
 pub use as_written::AS_WRITTEN;
 pub use assign::ASSIGN;
-pub use bounded::MAX_LENGTH;
+pub use bounded::{MAX_LENGTH, has_size_limit, with_size_limit};
 pub use change_weight::CHANGE_WEIGHT;
 pub(crate) use clock::at;
 pub use clock::is_current_time;
 pub(crate) use coarser::to_coarser;
 pub use coarser::{TO_COARSER, gets_coarser};
 pub use floats::{EQUAL_FLOATS, EQUAL_NANS, holds_floats};
+pub use growing::{CHECKED_CONCAT, checked_concat};
 pub use interval::{
     INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, interval_length,
     intervals_in_days,
@@ -76,6 +79,7 @@ pub use rows::{RENAME_FIELDS, renamed};
 pub use session::session_parts;
 pub use sort_key::{FIRST_IN_ORDER, SORT_KEY};
 pub use sql_typed::sql_type;
+pub use staged::{STAGED, argument_column, staged_call, step_column};
 pub(crate) use sum::{SumResult, Total, total_type};
 pub use sum::{WIDE_SUM, WRAPPING_SUM, aggregate_name};
 pub use time_text::TIMESTAMP_TEXT;
@@ -113,5 +117,6 @@ pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     functions.extend(square_root::functions());
     functions.extend(rounding::functions());
     functions.extend(arithmetic::functions());
+    functions.extend([checked_concat(), staged::function()]);
     functions
 }

@@ -36,7 +36,7 @@ thread_local! {
 }
 
 /// Returns an expression, compiled once per thread while it is in use.
-fn compiled(pattern: &str) -> Result<Rc<Regex>> {
+pub(super) fn compiled(pattern: &str) -> Result<Rc<Regex>> {
     COMPILED.with_borrow_mut(|compiled| {
         compiled.get(pattern, |pattern| {
             Regex::new(pattern).map_err(|error| {

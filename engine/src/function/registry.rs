@@ -14,10 +14,10 @@ use super::arithmetic::{Links, LongQuotients};
 use super::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
 use super::session::{SESSION_PARTS, session_parts};
 use super::{
-    AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, EQUAL_FLOATS, EQUAL_NANS,
-    FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, LIKE_PATTERN,
-    RENAME_FIELDS, SORT_KEY, TIMESTAMP_TEXT, TO_COARSER, WIDE_SUM, WITH_ORDINALITY, WRAPPING_SUM,
-    bounded, date_bin, date_trunc, percentile, rounding, sql_typed,
+    AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS,
+    EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY,
+    LIKE_PATTERN, RENAME_FIELDS, SORT_KEY, STAGED, TIMESTAMP_TEXT, TO_COARSER, WIDE_SUM,
+    WITH_ORDINALITY, WRAPPING_SUM, bounded, date_bin, date_trunc, percentile, rounding, sql_typed,
 };
 use crate::time::ClockRef;
 
@@ -87,6 +87,7 @@ const INTERNAL: &[&str] = &[
     CHANGE_WEIGHT,
     WITH_ORDINALITY,
     CHECKED_CHAIN,
+    CHECKED_CONCAT,
     EQUAL_FLOATS,
     EQUAL_NANS,
     FIRST_IN_ORDER,
@@ -98,6 +99,7 @@ const INTERNAL: &[&str] = &[
     LIKE_PATTERN,
     RENAME_FIELDS,
     SORT_KEY,
+    STAGED,
     TIMESTAMP_TEXT,
     TO_COARSER,
     WIDE_SUM,

@@ -13,6 +13,8 @@ use datafusion::logical_expr::{
     TypeSignature, Volatility,
 };
 
+use super::with_size_limit;
+
 /// Computes a function's results, as many as there are rows.
 pub(super) type Body = fn(&ScalarFunctionArgs) -> Result<ArrayRef>;
 
@@ -153,6 +155,11 @@ pub(super) fn called_by(call: Call, inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     Arc::new(ScalarUDF::from(Called { inner, call }))
 }
 
+/// Tells whether a function was made by [`called_by`].
+pub(super) fn is_wrapped(function: &ScalarUDF) -> bool {
+    function.inner().is::<Called>()
+}
+
 #[derive(Debug)]
 struct Called {
     inner: Arc<ScalarUDF>,
@@ -199,7 +206,14 @@ impl ScalarUDFImpl for Called {
     }
 
     fn simplify(&self, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {
-        self.inner.simplify(args, info)
+        let mut simplified = self.inner.simplify(args, info)?;
+        // CONCAT simplifies to a new call of DataFusion's own function, which has no size check.
+        if let ExprSimplifyResult::Simplified(Expr::ScalarFunction(call)) = &mut simplified
+            && let Some(limited) = with_size_limit(&call.func)
+        {
+            call.func = limited;
+        }
+        Ok(simplified)
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
@@ -258,7 +272,12 @@ pub(super) enum Integers<'a> {
 impl<'a> Integers<'a> {
     /// Reads an argument of type Int64.
     pub(super) fn new(args: &'a ScalarFunctionArgs, index: usize) -> Result<Self> {
-        match &args.args[index] {
+        Self::of(&args.args[index])
+    }
+
+    /// Reads a value of type Int64.
+    pub(super) fn of(value: &'a ColumnarValue) -> Result<Self> {
+        match value {
             ColumnarValue::Scalar(ScalarValue::Int64(number)) => Ok(Self::Scalar(*number)),
             ColumnarValue::Array(array) if *array.data_type() == DataType::Int64 => {
                 Ok(Self::Array(array.as_primitive::<Int64Type>()))
