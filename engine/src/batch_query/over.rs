@@ -28,6 +28,7 @@ pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
 
 fn of_node(window: &Window) -> Result<LogicalPlan> {
     let columns = |schema: &DFSchema| schema.iter().map(Expr::from).collect::<Vec<_>>();
+    let key_name = |place| key_name(place, &window.schema);
     let mut keys: Vec<Expr> = Vec::new();
     let mut calls =
         window.window_expr.iter().map(|it| it.clone().unalias_nested().data).collect::<Vec<_>>();
@@ -58,8 +59,13 @@ fn of_node(window: &Window) -> Result<LogicalPlan> {
     Projection::try_new(columns(&window.schema), Arc::new(computed)).map(LogicalPlan::Projection)
 }
 
-fn key_name(place: usize) -> String {
-    format!("key {place} of a window")
+/// Returns a name for a key that no column of `schema` has.
+fn key_name(place: usize, schema: &DFSchema) -> String {
+    let mut name = format!("key {place} of a window");
+    while schema.has_column_with_unqualified_name(&name) {
+        name.push('_');
+    }
+    name
 }
 
 fn of_call(expr: Expr, input: &DFSchema) -> Result<Expr> {

@@ -14,7 +14,7 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 
 use super::counted::{option, wrong_option};
-use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE, ORDER_COLUMNS};
+use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
@@ -75,7 +75,7 @@ impl ValuesSource {
             interval: milliseconds(options, "batch-interval-ms")?.unwrap_or_default(),
             open: milliseconds(options, "stays-open-ms")?.or(ends_at_once),
         };
-        let batches = decode(rows, &spec.table, &spec.schema)?;
+        let batches = decode(rows, &spec.table, &spec.schema, place_column(spec))?;
         Ok(Self { batches, bounded, pace, clock: context.clock.clone() })
     }
 }
@@ -91,7 +91,20 @@ fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> Result<Option<
     }
 }
 
-fn decode(rows: &str, table: &str, schema: &SchemaRef) -> Result<Vec<RecordBatch>> {
+/// Returns the index of the column that tells which of two upserts came last, if it is read. It is
+/// the last column of a table of upserts.
+fn place_column(spec: &SourceSpec) -> Option<usize> {
+    let mode = spec.options.get(CHANGELOG_MODE)?;
+    let last = spec.table_schema.fields().last().filter(|_| mode.eq_ignore_ascii_case("upsert"))?;
+    spec.schema.index_of(last.name()).ok()
+}
+
+fn decode(
+    rows: &str,
+    table: &str,
+    schema: &SchemaRef,
+    place_column: Option<usize>,
+) -> Result<Vec<RecordBatch>> {
     let (mut batches, mut place) = (Vec::new(), 0);
     let mut decoder = JsonDecoder::new(schema, 1);
     let mut lines = rows.lines().peekable();
@@ -112,15 +125,19 @@ fn decode(rows: &str, table: &str, schema: &SchemaRef) -> Result<Vec<RecordBatch
         if decoded.rows.num_rows() > 0 {
             let first = place;
             place += decoded.rows.num_rows() as i64;
-            batches.push(with_places(decoded.rows, first..place)?);
+            batches.push(with_places(decoded.rows, place_column, first..place)?);
         }
     }
     Ok(batches)
 }
 
 /// Fills the column that tells which of two upserts came last, where it is read.
-fn with_places(rows: RecordBatch, places: Range<i64>) -> Result<RecordBatch> {
-    let Ok(column) = rows.schema_ref().index_of(ORDER_COLUMNS[2]) else { return Ok(rows) };
+fn with_places(
+    rows: RecordBatch,
+    column: Option<usize>,
+    places: Range<i64>,
+) -> Result<RecordBatch> {
+    let Some(column) = column else { return Ok(rows) };
     let (schema, mut columns, _) = rows.into_parts();
     columns[column] = Arc::new(Int64Array::from_iter_values(places));
     RecordBatch::try_new(schema, columns).map_err(|error| Error::compute("number upserts", error))

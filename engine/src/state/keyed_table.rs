@@ -7,7 +7,7 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use super::group_table::GroupTable;
 use super::pages::Pages;
 use super::slots::ChangedSlots;
-use super::ttl::{Ttl, take_times, with_times};
+use super::ttl::{Ttl, take_times, with_times, without_times};
 use super::{StateReader, StateWriter};
 use crate::Result;
 use crate::hash::key_group;
@@ -141,6 +141,8 @@ impl KeyedTable {
     ) -> Result<()> {
         if self.ttl.is_some() {
             rows = with_times(rows, ids.iter().map(|id| self.written[*id as usize]))?;
+        } else {
+            rows = without_times(rows)?;
         }
         let slots = ids.iter().map(|id| self.changed.slot(*id)).collect();
         writer.delta(self.name, self.version, rows, key_groups, slots)

@@ -8,7 +8,7 @@ use arrow::compute::filter_record_batch;
 
 use super::table::Table;
 use crate::state::slots::ChangedSlots;
-use crate::state::ttl::{Ttl, take_times, with_times};
+use crate::state::ttl::{Ttl, take_times, with_times, without_times};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
@@ -93,7 +93,7 @@ impl AppendedRows {
     pub(super) fn with_times(&self, rows: RecordBatch, numbers: &[u32]) -> Result<RecordBatch> {
         let run = |number: &u32| self.runs.partition_point(|(_, end)| *end <= *number as usize);
         if numbers.last().is_none_or(|last| run(last) == self.runs.len()) {
-            return Ok(rows);
+            return without_times(rows);
         }
         with_times(rows, numbers.iter().map(|number| self.runs[run(number)].0))
     }
