@@ -141,6 +141,21 @@ pub(crate) fn with_parts_joined(
     })
 }
 
+/// Tells whether a plan or one of its subqueries has such a part in an expression.
+///
+/// # Errors
+/// None of its own.
+pub(crate) fn has_expression(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
+    let mut found = false;
+    plan.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| {
+            found |= expr.exists(|part| Ok(is_meant(part)))?;
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })?;
+    Ok(found)
+}
+
 /// Tells whether an expression is a query or a test of one.
 pub(crate) fn is_subquery(expr: &Expr) -> bool {
     matches!(

@@ -1,6 +1,8 @@
 //! What is known of tables and functions beyond their types.
 
 mod fields;
+mod lineage;
+mod names;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +14,8 @@ use rainstorm_engine::connector::{self, TableOptions};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::fields::{leaf, narrowed};
+pub(crate) use self::lineage::{Lineage, Measure};
+pub(crate) use self::names::{free_name, internal_name};
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::types::declared_length;

@@ -1,6 +1,7 @@
 //! Tables whose lines are changes.
 
 use datafusion::common::Column;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
@@ -13,6 +14,8 @@ mod sessions;
 mod windows;
 
 pub(super) use self::windows::fire_once;
+use crate::analysis::internal_name;
+use crate::catalog::CatalogTable;
 use crate::stream::{TopN, node_of};
 
 const COPIES: &str = "copies of the row";
@@ -37,28 +40,40 @@ fn standing(
     weight: Expr,
     functions: &Registry,
 ) -> Result<LogicalPlanBuilder> {
-    let count = functions.udaf("sum")?.call(vec![weight]).alias(COPIES);
-    let copies = functions.udf("array_repeat")?.call(vec![lit(true), ident(COPIES)]);
+    let name = internal_name(COPIES, &[lines.schema()]);
+    let count = functions.udaf("sum")?.call(vec![weight]).alias(&name);
+    let copies = functions.udf("array_repeat")?.call(vec![lit(true), ident(&name)]);
     lines
         .aggregate(row.clone(), [count])?
-        .filter(ident(COPIES).gt(lit(0_i64)))?
-        .project(row.iter().cloned().chain([copies.alias(COPIES)]))?
-        .unnest_column(Column::new_unqualified(COPIES))?
+        .filter(ident(&name).gt(lit(0_i64)))?
+        .project(row.iter().cloned().chain([copies.alias(&name)]))?
+        .unnest_column(Column::new_unqualified(&name))?
         .project(row)
 }
 
 /// Tells whether an aggregation is that of [`rows`].
 pub(crate) fn counts_copies(aggregate: &Aggregate) -> bool {
-    aggregate.schema.has_column_with_unqualified_name(COPIES)
+    let is_weight =
+        |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(it) if it.name() == CHANGE_WEIGHT));
+    aggregate.aggr_expr.iter().any(|call| call.exists(is_weight).unwrap_or(false))
 }
 
 /// Tells whether a node is the one that makes rows of a table's lines, which Flink calls ChangelogNormalize.
 pub(crate) fn normalizes(plan: &LogicalPlan) -> bool {
-    let is_place = |expr: &Expr| ORDER_COLUMNS.contains(&expr.qualified_name().1.as_str());
     match plan {
         LogicalPlan::Aggregate(sum) => counts_copies(sum),
-        other => node_of::<TopN>(other)
-            .is_some_and(|top| top.order_by.iter().any(|it| is_place(&it.expr))),
+        other => node_of::<TopN>(other).is_some_and(|top| reads_upserts(&top.input)),
+    }
+}
+
+/// Tells whether the rows of a plan are the lines of a table of upserts.
+fn reads_upserts(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::TableScan(scan) => {
+            CatalogTable::definition_of(&scan.source).is_some_and(|table| table.has_upserts())
+        }
+        LogicalPlan::Projection(_) | LogicalPlan::Filter(_) => reads_upserts(plan.inputs()[0]),
+        _ => false,
     }
 }
 
@@ -82,9 +97,10 @@ pub(super) fn last_rows(
         .partition_by(key.iter().map(ident).collect())
         .order_by(order.collect())
         .build()?;
+    let name = internal_name(AGE, &[lines.schema()]);
     lines
-        .window([age.alias(AGE)])?
-        .filter(ident(AGE).eq(lit(1_i64)).and(weight.gt(lit(0_i64))))?
+        .window([age.alias(&name)])?
+        .filter(ident(&name).eq(lit(1_i64)).and(weight.gt(lit(0_i64))))?
         .project(row)
 }
 

@@ -7,6 +7,7 @@ mod explicit;
 mod group_window;
 mod hinted;
 mod relation;
+mod staged;
 mod state_ttl;
 mod temporal;
 mod unnest;
@@ -33,6 +34,8 @@ use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
 use self::relation::PlannedRelation;
+use self::staged::StagedFunctions;
+pub(crate) use self::staged::{StagedExpression, TypedStep};
 use crate::catalog::{
     CatalogTable, Column as TableColumn, ColumnKind, Relation, TableDefinition, ViewDefinition,
     followed,
@@ -40,7 +43,7 @@ use crate::catalog::{
 use crate::error::{SqlError, SqlErrorCode, ViewError, fail};
 use crate::options::options;
 use crate::parse::FlinkTypePlanner;
-use crate::resolve::resolve_query;
+use crate::resolve::{check_expanded_size, resolve_query};
 use crate::session::QueryContext;
 use crate::settings::Overflow;
 use crate::stream::{Results, Watermark, derive, plan_of};
@@ -101,6 +104,7 @@ struct Binder<'a> {
     open_views: RefCell<Vec<String>>,
     /// Whether logs are a stream.
     follows: bool,
+    staged: StagedFunctions,
 }
 
 impl<'a> Binder<'a> {
@@ -118,15 +122,20 @@ impl<'a> Binder<'a> {
             ],
             open_views: RefCell::default(),
             follows: false,
+            staged: StagedFunctions::default(),
         }
     }
 
     fn query(&self, query: &Query) -> Result<LogicalPlan> {
+        if self.open_views.borrow().is_empty() {
+            check_expanded_size(self.context.session, query).map_err(fail)?;
+        }
         let mut query = query.clone();
         group_window::rewrite(&mut query)?;
         explicit::write_out(&mut query);
         casts::tell_apart(&mut query, self.context.functions);
         state_ttl::mark_tables(&mut query);
+        self.staged.stage(self.context, &mut query);
         let statement = Statement::Query(Box::new(query));
         let plan = SqlToRel::new(self).sql_statement_to_plan(statement)?;
         temporal::check(&plan)?;
@@ -134,8 +143,9 @@ impl<'a> Binder<'a> {
     }
 
     fn expression(&self, expr: &SqlExpr, schema: &DFSchema) -> Result<Expr> {
-        let mut context = PlannerContext::new();
-        SqlToRel::new(self).sql_to_expr(expr.clone(), schema, &mut context)
+        let (mut expr, mut context) = (expr.clone(), PlannerContext::new());
+        self.staged.stage(self.context, &mut expr);
+        SqlToRel::new(self).sql_to_expr(expr, schema, &mut context)
     }
 
     fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
@@ -273,7 +283,7 @@ impl ContextProvider for Binder<'_> {
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
-        self.context.functions.scalar(name).map(function_of_call)
+        self.context.functions.scalar(name).map(function_of_call).or_else(|| self.staged.get(name))
     }
 
     fn get_higher_order_meta(&self, _: &str) -> Option<Arc<HigherOrderUDF>> {

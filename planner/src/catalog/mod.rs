@@ -129,12 +129,23 @@ impl TableDefinition {
     /// Returns the lines as they are read: upserts with the columns that tell which came last.
     pub(crate) fn ordered_lines(&self) -> Option<Self> {
         let mut lines = self.lines()?;
-        let order =
-            ORDER_COLUMNS.into_iter().zip([DataType::Int64, DataType::Utf8View, DataType::Int64]);
-        lines.columns.extend(
-            order.filter(|_| self.has_upserts()).map(|(name, kind)| undeclared(name, kind)),
-        );
+        if self.has_upserts() {
+            lines.append_order_columns();
+        }
         Some(lines)
+    }
+
+    /// Appends the columns that order the lines. Sources find them by position, so a name that the
+    /// table already has is changed.
+    pub(crate) fn append_order_columns(&mut self) {
+        let types = [DataType::Int64, DataType::Utf8View, DataType::Int64];
+        for (name, data_type) in ORDER_COLUMNS.into_iter().zip(types) {
+            let mut name = name.to_owned();
+            while self.columns.iter().any(|column| column.name.eq_ignore_ascii_case(&name)) {
+                name.push('_');
+            }
+            self.columns.push(undeclared(&name, data_type));
+        }
     }
 
     /// Tells whether it is a changelog whose lines replace those of their key.

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::{InSubquery, SetComparison};
@@ -24,6 +24,7 @@ use rainstorm_engine::function::{Registry, renamed};
 
 use super::compared::compared;
 use super::rows::{by_position, same_shape};
+use crate::analysis::free_name;
 
 /// Functions whose arguments need no common type.
 const TYPES_OF_THEIR_OWN: &[&str] = &["concat", "concat_ws", "named_struct", "struct"];
@@ -259,7 +260,14 @@ fn with_column(
         }
         _ => (Expr::from(query.schema().qualified_field(0)), query),
     };
-    let column = change(column)?.alias("value");
+    // The columns of a correlated condition are selected beside it later.
+    let is_correlated = |name: &str| {
+        let reads = |it: &Expr| {
+            it.contains_outer() && it.column_refs().iter().any(|column| column.name == name)
+        };
+        input.exists(|node| Ok(node.expressions().iter().any(reads))).unwrap_or(true)
+    };
+    let column = change(column)?.alias(free_name("value".to_owned(), is_correlated));
     Projection::try_new(vec![column], Arc::clone(input)).map(LogicalPlan::Projection)
 }
 

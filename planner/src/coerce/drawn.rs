@@ -11,6 +11,7 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident};
 use rainstorm_engine::function::call_number;
 
+use crate::analysis::internal_name;
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 
@@ -93,7 +94,8 @@ fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<(LogicalPlan, Vec<S
             return Ok(Transformed::yes(input));
         }
         let mut columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();
-        names.extend((columns.len()..).take(calls.len()).map(|at| format!("drawn value {at}")));
+        let name = |at| internal_name(format!("drawn value {at}"), &[input.schema()]);
+        names.extend((columns.len()..).take(calls.len()).map(name));
         columns.extend(calls.iter().zip(&names).map(|(call, name)| call.clone().alias(name)));
         Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, input.into())?)))
     })?;

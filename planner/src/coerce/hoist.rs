@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 };
 
 use super::{draws, paired};
+use crate::analysis::internal_name;
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
@@ -88,8 +89,9 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 /// Makes a value a column of the input that has all that it needs, and tells whether there is one.
 fn select(value: &mut Expr, inputs: &mut [LogicalPlan]) -> Result<bool> {
     let needed = columns_of(value);
-    let name =
-        format!("value {}", inputs.iter().map(|it| it.schema().fields().len()).sum::<usize>());
+    let schemas: Vec<_> = inputs.iter().map(|input| input.schema().as_ref()).collect();
+    let width: usize = schemas.iter().map(|schema| schema.fields().len()).sum();
+    let name = internal_name(format!("value {width}"), &schemas);
     let has_all = |input: &&mut LogicalPlan| needed.iter().all(|it| input.schema().has_column(it));
     let Some(input) = inputs.iter_mut().find(has_all) else { return Ok(false) };
     let value = std::mem::replace(value, ident(&name)).alias(name);

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use crate::analysis::internal_name;
 use crate::visit::Rewrite;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, ScalarValue, UnnestOptions};
@@ -66,7 +67,7 @@ impl<'a> Elements<'a> {
     /// Builds it over the left side, `None` where it is not the right side's array.
     fn over(&self, join: &Join, functions: &Registry) -> Result<Option<LogicalPlan>> {
         let left = join.left.schema();
-        let name = ELEMENT;
+        let name = &internal_name(ELEMENT, &[left]);
         let array = of_left(self.array.clone())?;
         if array.get_type(left).is_err() {
             return Ok(None);

@@ -10,6 +10,7 @@ mod chains;
 mod check;
 mod coarser;
 mod compared;
+mod copies;
 mod depth;
 mod drawn;
 mod emitted;
@@ -26,6 +27,7 @@ mod repeated;
 mod rows;
 mod scalar_subquery;
 mod set_operations;
+mod sizes;
 mod subquery;
 mod texts;
 
@@ -33,6 +35,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use datafusion::common::DFSchema;
+use datafusion::common::tree_node::Transformed;
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection};
@@ -47,10 +50,13 @@ pub(crate) use self::drawn::draws;
 use self::equal::Equality;
 pub(crate) use self::rows::{by_position, renamed_to, same_shape};
 pub(crate) use self::scalar_subquery::gathers_value;
+pub(crate) use self::sizes::{with_checked_columns, with_checked_constants};
 use self::texts::Texts;
+use crate::bind::StagedExpression;
 use crate::options::options;
 use crate::session::QueryContext;
-use crate::walk::{walk, with_outer_types};
+use crate::visit::Rewrite;
+use crate::walk::{has_expression, walk, with_outer_types};
 
 /// What will run a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +76,7 @@ pub(crate) fn prepare(
     engine: Engine,
     functions: &Registry,
 ) -> Result<LogicalPlan> {
-    let plan = repeated::of_plan(literals::of_plan(plan)?)?;
+    let plan = repeated::of_plan(literals::of_plan(with_typed_steps(plan)?)?)?;
     let plan = drawn::of_plan(walk(
         plan,
         &[&hoist::of_node],
@@ -84,7 +90,7 @@ pub(crate) fn prepare(
             &|plan| agree::of_node(plan, functions),
             &|plan| set_operations::common_types(plan, functions),
             &|plan| set_operations::count_copies(plan, functions),
-            &|plan| subquery::of_node(plan, engine, functions),
+            &|plan| subquery::of_node(plan, engine, functions).and_then(copies::checked),
             &|plan| frames::of_node(plan, &equality),
             &grouping::of_node,
         ],
@@ -104,12 +110,30 @@ pub(crate) fn prepare(
     }
 }
 
+/// Makes the steps of staged expressions follow the same rules as the query around them.
+fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
+    if !has_expression(&plan, |expr| StagedExpression::of(expr).is_some())? {
+        return Ok(plan);
+    }
+    let typed = |expr: Expr| {
+        Ok(match StagedExpression::of(&expr) {
+            Some((staged, arguments)) => {
+                Transformed::yes(staged.with_typing(typed_expression).call(arguments.to_vec()))
+            }
+            None => Transformed::no(expr),
+        })
+    };
+    // Schemas are recomputed when the literals get their types.
+    Ok(plan.rewrite_up(|node| node.map_expressions(|expr| expr.rewrite_up(typed)))?.data)
+}
+
 /// Coerces the types of a plan that is prepared; its arithmetic fails where results do not fit them.
 ///
 /// # Errors
 /// Types that do not fit.
 pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
+    let plan = sizes::limited(plan)?;
     let texts = Texts::new(context.functions)?;
     let to_coarser = context.functions.udf(TO_COARSER)?;
     let equality = Equality::new(context.functions)?;

@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 use sqlparser::tokenizer::Span;
 
 use super::hoist::{self, columns_of};
+use crate::analysis::internal_name;
 use crate::error::{fail, unsupported};
 use crate::walk::is_subquery;
 
@@ -49,15 +50,21 @@ pub(super) fn of_join(join: &Join) -> Result<Option<LogicalPlan>> {
         JoinType::Inner,
         [condition.clone()],
     )?;
+    let name = |name: String| internal_name(name, &[join.left.schema(), join.right.schema()]);
+    let name_of = |column: &Column| name(format!("paired {column}"));
+    let is_same = |column: &Column| {
+        binary_expr(column.clone().into(), Operator::IsNotDistinctFrom, ident(name_of(column)))
+    };
+    let is_paired = name(IS_PAIRED.to_owned());
     let named = left.iter().chain(&right).map(|it| Expr::from(it.clone()).alias(name_of(it)));
     let pairs = LogicalPlanBuilder::from(hoist::of_node(inner.build()?)?.data)
-        .project(named.chain([lit(true).alias(IS_PAIRED)]))?;
+        .project(named.chain([lit(true).alias(&is_paired)]))?;
     let partners = LogicalPlanBuilder::from(Arc::clone(&join.right)).join_on(
         pairs.build()?,
         JoinType::Left,
         right.iter().map(is_same),
     )?;
-    let on = left.iter().map(is_same).chain([ident(IS_PAIRED).is_not_null()]);
+    let on = left.iter().map(is_same).chain([ident(&is_paired).is_not_null()]);
     let joined = LogicalPlanBuilder::from(Arc::clone(&join.left)).join_on(
         partners.build()?,
         join.join_type,
@@ -72,14 +79,6 @@ fn values(side: &Arc<LogicalPlan>, columns: &[Column]) -> Result<LogicalPlanBuil
     LogicalPlanBuilder::from(Arc::clone(side))
         .project(columns.iter().cloned().map(Expr::from))?
         .distinct()
-}
-
-fn name_of(column: &Column) -> String {
-    format!("paired {column}")
-}
-
-fn is_same(column: &Column) -> Expr {
-    binary_expr(column.clone().into(), Operator::IsNotDistinctFrom, ident(name_of(column)))
 }
 
 /// Tells whether the rows of a plan depend on neither chance, nor the clock, nor the order of arrival.

@@ -9,6 +9,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, lit};
 use rainstorm_engine::function::Registry;
 
+use crate::analysis::internal_name;
 use crate::walk::with_parts_joined;
 
 const ROWS: &str = "rows of a subquery";
@@ -43,7 +44,8 @@ fn joined(
         rows = rows.aggregate(Vec::<Expr>::new(), [all])?;
         value = functions.udf("element")?.call(vec![only_column(&rows)]);
     }
-    let name = format!("subquery {}", input.schema().fields().len());
+    let name =
+        internal_name(format!("subquery {}", input.schema().fields().len()), &[input.schema()]);
     let rows = rows.project([value.alias(&name)])?.build()?;
     // A total is waited for: a null in its place would be a value that it never has.
     let join_type = if is_total(query) { JoinType::Inner } else { JoinType::Left };
@@ -54,7 +56,8 @@ fn joined(
 
 /// Tells whether an aggregation gathers the rows of a query that may have one at most.
 pub(crate) fn gathers_value(aggregate: &Aggregate) -> bool {
-    aggregate.schema.has_column_with_unqualified_name(ROWS)
+    // Only a key can have a name that a user chose.
+    aggregate.group_expr.is_empty() && aggregate.schema.has_column_with_unqualified_name(ROWS)
 }
 
 /// Tells whether a query aggregates all rows into one.

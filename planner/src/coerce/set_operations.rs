@@ -23,6 +23,7 @@ use sqlparser::tokenizer::Span;
 
 use super::agree::{agreed, converted};
 use super::check::alike_columns;
+use crate::analysis::internal_name;
 use crate::error::{fail, unsupported};
 
 /// Returns the word for what a join of a bound plan stands for. Nothing else that is written makes
@@ -170,8 +171,10 @@ pub(super) fn count_copies(
             if word(&join).is_some() && !matches!(*join.left, LogicalPlan::Distinct(_)) =>
         {
             let columns: Vec<Column> = join.left.schema().columns();
-            let (left, left_copy) = numbered(join.left, "left copy", functions)?;
-            let (right, right_copy) = numbered(join.right, "right copy", functions)?;
+            let [left_name, right_name] = ["left copy", "right copy"]
+                .map(|name| internal_name(name, &[join.left.schema(), join.right.schema()]));
+            let (left, left_copy) = numbered(join.left, &left_name, functions)?;
+            let (right, right_copy) = numbered(join.right, &right_name, functions)?;
             let on = join.on.into_iter().chain([(left_copy, right_copy)]).collect();
             let (left, right) = (Arc::new(left), Arc::new(right));
             let join = LogicalPlan::Join(Join { left, right, on, ..join }).recompute_schema()?;

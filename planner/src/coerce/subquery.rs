@@ -25,6 +25,7 @@ use sqlparser::tokenizer::Span;
 use super::Engine;
 use super::agree;
 use super::depth::is_link;
+use crate::analysis::free_name;
 use crate::error::{fail, unsupported};
 use crate::visit::Rewrite;
 use crate::walk::{each_expression, is_subquery};
@@ -78,7 +79,7 @@ pub(super) fn with_own_names(mut expr: Expr) -> Result<Transformed<Expr>> {
     };
     let own = selected.expr.iter().map(|column| match column {
         Expr::Alias(alias) if hides(&alias.name) => {
-            (*alias.expr).clone().alias(format!("selected {}", alias.name))
+            (*alias.expr).clone().alias(free_name(format!("selected {}", alias.name), hides))
         }
         other => other.clone(),
     });
@@ -274,7 +275,11 @@ fn with_qualifier(subquery: &Subquery) -> Result<Option<Subquery>> {
 fn apart(subquery: &Subquery, compared: &Expr) -> Result<Subquery> {
     let columns = subquery.subquery.schema().columns();
     if columns.iter().any(|column| compared.column_refs().contains(column)) {
-        return named(subquery, "compared");
+        let is_taken = |name: &str| {
+            let mut relations = compared.column_refs().into_iter().flat_map(|it| &it.relation);
+            relations.any(|relation| relation.table() == name)
+        };
+        return named(subquery, &free_name("compared".to_owned(), is_taken));
     }
     Ok(subquery.clone())
 }

@@ -12,6 +12,7 @@ use rainstorm_engine::graph::{ChangelogMode, MaterializeSpec, OperatorSpec};
 
 use super::Lowering;
 use super::relation::{Relation, field_of};
+use crate::analysis::internal_name;
 use crate::stream::Derived;
 
 impl Lowering<'_> {
@@ -52,7 +53,7 @@ impl Lowering<'_> {
         if below.properties.changes == ChangelogMode::Retract && exprs.iter().any(Expr::is_volatile)
         {
             input = input.compact(&mut self.flow, &[])?.0;
-            let values = take_volatile(exprs)?
+            let values = take_volatile(exprs, &schema)?
                 .into_iter()
                 .map(|part| input.expr(&self.flow, &part, &schema));
             let values = values.collect::<Result<Vec<_>>>()?;
@@ -64,7 +65,10 @@ impl Lowering<'_> {
             };
             let (output, arrival) =
                 self.materialize(input, &keys, values, ChangelogMode::Retract)?;
-            let added = Schema::new(&output.schema(&self.flow)?.fields()[columns..arrival]);
+            let added = output.schema(&self.flow)?.fields()[columns..arrival].iter().enumerate();
+            let added =
+                added.map(|(at, it)| it.as_ref().clone().with_name(logical_name(at, &schema)));
+            let added = Schema::new(added.collect::<Vec<_>>());
             (input, schema) = (output, Arc::new(schema.join(&DFSchema::try_from(added)?)?));
         }
         Ok((
@@ -78,8 +82,13 @@ fn name_of(place: usize) -> String {
     format!("kept value {}", place + 1)
 }
 
+/// Logical expressions find their columns by name, so this one must differ from those of the input.
+fn logical_name(place: usize, input: &DFSchema) -> String {
+    internal_name(name_of(place), &[input])
+}
+
 /// Puts columns in the place of volatile calls, and returns these.
-fn take_volatile(exprs: &mut [Expr]) -> Result<Vec<Expr>> {
+fn take_volatile(exprs: &mut [Expr], input: &DFSchema) -> Result<Vec<Expr>> {
     let mut calls = Vec::new();
     for expr in exprs {
         let replaced = std::mem::take(expr).transform_down(|part| {
@@ -88,7 +97,7 @@ fn take_volatile(exprs: &mut [Expr]) -> Result<Vec<Expr>> {
             }
             let place = calls.iter().position(|known| *known == part).unwrap_or(calls.len());
             calls.extend((place == calls.len()).then_some(part));
-            Ok(Transformed::yes(ident(name_of(place))))
+            Ok(Transformed::yes(ident(logical_name(place, input))))
         });
         *expr = replaced?.data;
     }

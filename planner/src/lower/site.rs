@@ -12,9 +12,10 @@ use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-use crate::analysis::{enforces, leaf};
+use crate::analysis::{Measure, enforces, leaf};
 use crate::catalog::CatalogTable;
 use crate::catalog::TableDefinition;
+use crate::rewrite::Inlined;
 use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, unaliased};
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
@@ -66,6 +67,7 @@ impl Site {
                         index.is_ok_and(|index| site.columns[index].is_volatile())
                     };
                     if holds_subquery(condition)
+                        || site.inlines_too_much(condition, schema)
                         || condition.column_refs().into_iter().any(is_volatile)
                     {
                         return None;
@@ -81,7 +83,9 @@ impl Site {
             LogicalPlan::Projection(projection) => {
                 let mut site = Self::of(&projection.input)?;
                 let schema = projection.input.schema();
-                if site.repeats_work(&projection.expr, schema) {
+                if site.repeats_work(&projection.expr, schema)
+                    || projection.expr.iter().any(|expr| site.inlines_too_much(expr, schema))
+                {
                     return None;
                 }
                 let columns = projection.expr.iter();
@@ -117,6 +121,17 @@ impl Site {
         });
         // Names inside, as those of functions that were expanded, would make equal things differ.
         substituted.ok().map(|expr| expr.data.unalias_nested().data)
+    }
+
+    /// Tells whether an expression would be too deep if it were written over the table's columns.
+    fn inlines_too_much(&self, expr: &Expr, schema: &DFSchema) -> bool {
+        let definition = |column: &Column| {
+            let defined = schema.maybe_index_of_column(column).map(|index| &self.columns[index]);
+            defined
+                .map(|it| Inlined::of_definition(it, &|_| Inlined::default()))
+                .unwrap_or_default()
+        };
+        Inlined::of(expr, &definition).is_excessive()
     }
 
     /// Tells whether something costly would be computed more than once, were these expressions

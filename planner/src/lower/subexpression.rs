@@ -16,6 +16,7 @@ use rainstorm_engine::wording::{expression_sql, operand_sql, written_sql};
 
 use super::expr::physical;
 use super::site::is_cheap;
+pub(crate) use crate::analysis::free_name;
 use crate::visit::Rewrite;
 
 /// Beyond this many nodes of expressions nothing is looked for: the search is quadratic.
@@ -98,15 +99,6 @@ pub(crate) fn part_name(part: &Expr, schema: &DFSchema) -> Result<String> {
         written.replace_range(end.., "…");
     }
     Ok(operand_sql(&written))
-}
-
-/// Returns a name, with a number where that is taken.
-pub(crate) fn free_name(name: String, is_taken: impl Fn(&str) -> bool) -> String {
-    if !is_taken(&name) {
-        return name;
-    }
-    let mut numbered = (1..).map(|number| format!("{name}_{number}"));
-    numbered.find(|tried| !is_taken(tried)).unwrap_or(name)
 }
 
 fn replaced(expr: Expr, part: &Expr, column: &Expr) -> Result<Expr> {

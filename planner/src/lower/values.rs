@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::{DFSchemaRef, ScalarValue};
+use datafusion::common::{DFSchemaRef, ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{EmptyRelation, Expr, Operator, Values};
 use datafusion::physical_expr::PhysicalExpr;
@@ -20,6 +20,11 @@ use super::relation::Relation;
 use super::{Lowering, constant};
 
 const NUMBER: &str = "row_number";
+
+/// A CASE tries its arms one by one, so more rows than this are picked by a search tree of CASEs.
+const ARMS_MAX: usize = 1000;
+/// The number of arms of each CASE in that tree.
+const FAN_OUT: usize = 16;
 
 impl Lowering<'_> {
     pub(super) fn values(&mut self, values: &Values) -> Result<Relation> {
@@ -83,20 +88,39 @@ impl Lowering<'_> {
 
 /// Picks the value of a row by its number.
 fn one_of(
-    mut values: Vec<Arc<dyn PhysicalExpr>>,
+    values: Vec<Arc<dyn PhysicalExpr>>,
     data_type: &DataType,
 ) -> Result<Arc<dyn PhysicalExpr>> {
-    let Some(last) = values.pop() else {
-        return Ok(Arc::new(Literal::new(ScalarValue::try_from(data_type)?)));
-    };
     if values.is_empty() {
+        return Ok(Arc::new(Literal::new(ScalarValue::try_from(data_type)?)));
+    }
+    if values.len() <= ARMS_MAX {
+        return picked(values.into_iter().zip(1..).collect(), Operator::Eq);
+    }
+    let mut ranges: Vec<Arm> = values.into_iter().zip(1..).collect();
+    while ranges.len() > 1 {
+        let merged = |arms: &[Arm]| -> Result<Arm> {
+            Ok((picked(arms.to_vec(), Operator::LtEq)?, arms[arms.len() - 1].1))
+        };
+        ranges = ranges.chunks(FAN_OUT).map(merged).collect::<Result<_>>()?;
+    }
+    Ok(ranges.swap_remove(0).0)
+}
+
+/// A value, and the number of the last row that has it.
+type Arm = (Arc<dyn PhysicalExpr>, i64);
+
+/// Picks the first arm whose number compares with the row's number by `op`, or else the last arm.
+fn picked(mut arms: Vec<Arm>, op: Operator) -> Result<Arc<dyn PhysicalExpr>> {
+    let Some((last, _)) = arms.pop() else { return internal_err!("a CASE without arms") };
+    if arms.is_empty() {
         return Ok(last);
     }
     let number: Arc<dyn PhysicalExpr> = Arc::new(Column::new(NUMBER, 0));
     let schema = Schema::new(vec![Field::new(NUMBER, DataType::Int64, false)]);
-    let cases = values.into_iter().zip(1_i64..).map(|(value, row)| {
+    let cases = arms.into_iter().map(|(value, row)| {
         let row: Arc<dyn PhysicalExpr> = Arc::new(Literal::new(ScalarValue::Int64(Some(row))));
-        Ok((expressions::binary(Arc::clone(&number), Operator::Eq, row, &schema)?, value))
+        Ok((expressions::binary(Arc::clone(&number), op, row, &schema)?, value))
     });
     expressions::case(None, cases.collect::<Result<Vec<_>>>()?, Some(last))
 }

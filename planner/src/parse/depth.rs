@@ -1,8 +1,8 @@
 //! How deep the trees become that a statement's tokens are parsed to.
 //!
 //! `a + b + c` is a tree one deeper for each operator, and trees are walked recursively from here
-//! to the workers. So what is too deep must be refused before there is a tree. sqlparser itself
-//! limits parentheses and operators before their operand.
+//! to the workers. So what is too deep must be refused before there is a tree. The length of
+//! lists is limited here too.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -12,8 +12,15 @@ use crate::error::{SqlError, SqlErrorCode};
 /// Operators on one way through an expression. Tests show that stacks are deep enough for it.
 pub(super) const OPERATORS_MAX: usize = 1000;
 
-/// Parentheses, brackets and CASEs inside of each other that sqlparser surely takes.
-const NESTED_MAX: usize = 45;
+/// Parentheses, brackets and CASEs inside each other.
+const NESTED_MAX: usize = 200;
+
+/// The limit of sqlparser's own recursion, which the other limits keep it from reaching. A level of
+/// nesting takes up to three calls, and an operator takes one.
+pub(super) const RECURSION_MAX: usize = 3 * NESTED_MAX + OPERATORS_MAX + 10;
+
+/// Items of one IN list, rows of one VALUES, or items of any other list.
+const ITEMS_MAX: usize = 250_000;
 
 /// Set operations and joins on one way through a query. Plans need more stack than expressions.
 pub(super) const QUERIES_MAX: usize = 200;
@@ -28,8 +35,7 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
         let count = levels.len();
         let Some(level) = levels.last_mut() else { break };
         match role {
-            // sqlparser refuses far fewer parentheses than that.
-            Role::Open if count > OPERATORS_MAX => return Ok(()),
+            Role::Open if count > NESTED_MAX => return Err(too_nested(token)),
             Role::Open => levels.push(Level::default()),
             // The END of a statement set.
             Role::Close if count == 1 => {}
@@ -58,10 +64,15 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
             Role::And => level.end_operand(),
             Role::Query => level.own.queries += 1,
             Role::Comma if level.in_from => level.own.queries += 1,
-            Role::Comma | Role::Branch => level.end_expression(),
+            Role::Comma if level.commas + 1 >= ITEMS_MAX => return Err(too_long(token)),
+            Role::Comma => {
+                level.commas += 1;
+                level.end_expression();
+            }
+            Role::Branch => level.end_expression(),
             Role::Clause(is_from) => {
                 level.end_expression();
-                level.in_from = is_from;
+                (level.in_from, level.commas) = (is_from, 0);
             }
             Role::Statement => *level = Level::default(),
             Role::Other => {}
@@ -76,21 +87,16 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
     Ok(())
 }
 
-/// Says that nothing can be parsed where a statement is nested so deeply that sqlparser may have
-/// given up: it does not always say so.
-pub(super) fn nested_too_deeply(tokens: &[TokenWithSpan]) -> Option<SqlError> {
-    let mut nested = 0_usize;
-    let deepest = tokens.iter().find(|token| {
-        match role(&token.token) {
-            Role::Open => nested += 1,
-            Role::Close => nested = nested.saturating_sub(1),
-            _ => {}
-        }
-        nested > NESTED_MAX
-    })?;
-    let message = "an expression that is nested so deeply is not supported";
-    let help = "put a part of it into a subquery or a column of its own";
-    Some(SqlError::at(SqlErrorCode::Unsupported, deepest.span, message).with_help(help))
+fn too_nested(token: &TokenWithSpan) -> SqlError {
+    let message = format!("nesting of more than {NESTED_MAX} levels is not supported");
+    let help = "put a part of it into a WITH query or a column of its own";
+    SqlError::at(SqlErrorCode::Unsupported, token.span, message).with_help(help)
+}
+
+fn too_long(token: &TokenWithSpan) -> SqlError {
+    let message = format!("a list of more than {ITEMS_MAX} values or rows is not supported");
+    let help = "put them into a file and read it as a table";
+    SqlError::at(SqlErrorCode::Unsupported, token.span, message).with_help(help)
 }
 
 fn too_deep(token: &TokenWithSpan, depth: Depth) -> SqlError {
@@ -145,6 +151,8 @@ struct Level {
     ended: Depth,
     /// Whether a comma joins.
     in_from: bool,
+    /// Commas of the list that has begun.
+    commas: usize,
 }
 
 impl Level {
@@ -258,7 +266,7 @@ fn role_of_word(keyword: Keyword) -> Role {
 
 #[cfg(test)]
 mod tests {
-    use super::{OPERATORS_MAX, QUERIES_MAX, check};
+    use super::{ITEMS_MAX, NESTED_MAX, OPERATORS_MAX, QUERIES_MAX, check};
     use crate::parse::split::split;
 
     /// Repeats a part of a statement as often as may be, then once more.
@@ -286,6 +294,13 @@ mod tests {
         check_limit("SELECT 1", " UNION ALL SELECT 1", "", QUERIES_MAX);
         check_limit("SELECT 1 FROM a", " JOIN b ON b.x = a.x AND b.y = 1", "", QUERIES_MAX);
         check_limit("SELECT 1 FROM a", ", b", " WHERE x = 1", QUERIES_MAX);
+    }
+
+    #[test]
+    fn nesting_and_lists_are_limited() {
+        check_limit("SELECT ", "f(", "1", NESTED_MAX);
+        check_limit("SELECT ", "CASE WHEN a THEN ", "1", NESTED_MAX);
+        check_limit("SELECT a IN (0", ",1", ")", ITEMS_MAX - 1);
     }
 
     #[test]

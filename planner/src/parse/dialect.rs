@@ -9,7 +9,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::tree::{call, custom_type};
-use super::{interval, types};
+use super::{failures, interval, types};
 
 /// The dialect of expressions and queries. Statements other than queries have parsers of their
 /// own in [`crate::parse`].
@@ -50,7 +50,8 @@ impl Dialect for RainstormDialect {
                 Some(parser.parse_array_expr(true))
             }
             (Keyword::TRY_CAST, Token::LParen) => Some(parse_cast(parser, CastKind::TryCast)),
-            _ => None,
+            (Keyword::NoKeyword, _) => None,
+            _ => failures::parse_operand(parser),
         }
     }
 

@@ -3,6 +3,7 @@
 mod create;
 mod depth;
 mod dialect;
+mod failures;
 mod hint;
 pub(crate) mod interval;
 mod query;
@@ -79,16 +80,13 @@ fn parse_tokens(source: &Source, tokens: Vec<TokenWithSpan>) -> Result<ParsedSta
     let (tokens, comments) = hint::take(tokens);
     depth::check(&tokens)?;
     let hints = hint::parse(source, comments)?;
-    let too_deep = depth::nested_too_deeply(&tokens);
-    let parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);
+    let parser = Parser::new(&RainstormDialect).with_recursion_limit(depth::RECURSION_MAX);
+    let parser = parser.with_tokens_with_locations(tokens);
     let mut parser = StatementParser { parser, source, end: span.end };
     let place = Span::new(span.end, span.end);
-    let mut statement = parser
-        .parse_statement()
+    let mut statement = failures::remembered(|| parser.parse_statement())
         .and_then(|statement| parser.expect_end().map(|()| statement))
-        .map_err(|error| {
-            too_deep.unwrap_or_else(|| parser.at_what_was_found(error).or_at(place))
-        })?;
+        .map_err(|error| parser.at_what_was_found(error).or_at(place))?;
     hint::attach(&mut statement, hints)?;
     Ok(ParsedStatement { statement, span })
 }

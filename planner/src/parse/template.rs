@@ -6,6 +6,12 @@ use sqlparser::tokenizer::Location;
 
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
 
+/// The most bytes of one statement, after variables are replaced.
+const STATEMENT_BYTES_MAX: usize = 16 << 20;
+
+/// The most bytes of one script.
+const SCRIPT_BYTES_MAX: usize = 64 << 20;
+
 /// A script's text with its variables put in, which knows where each character came from.
 pub(crate) struct Template {
     text: String,
@@ -29,7 +35,7 @@ impl Template {
     /// Puts the variables in, everywhere but in comments.
     ///
     /// # Errors
-    /// A complaint per variable without a value.
+    /// A complaint per variable without a value, or one about a text that is too long.
     pub(crate) fn new(
         script: &str,
         variables: &BTreeMap<String, String>,
@@ -40,7 +46,9 @@ impl Template {
         let mut place = Location::new(1, 1);
         // Editors of some systems begin every file with a byte order mark.
         let mut rest = script.strip_prefix('\u{feff}').unwrap_or(script);
+        let (mut start, mut start_place) = (0, place);
         while let Some(c) = rest.chars().next() {
+            template.check_length(start, start_place)?;
             if let Some(name) = variable(rest).filter(|_| !state.is_comment()) {
                 let length = name.len() + 3;
                 match variables.get(name) {
@@ -55,7 +63,12 @@ impl Template {
             template.push(c, place);
             place = next_place(place, c);
             rest = &rest[c.len_utf8()..];
+            let is_before_statement = c.is_whitespace() && start + 1 == template.text.len();
+            if state == State::Code && (c == ';' || is_before_statement) {
+                (start, start_place) = (template.text.len(), place);
+            }
         }
+        template.check_length(start, start_place)?;
         template.places.push(place);
         SqlErrors::check(errors)?;
         Ok(template)
@@ -76,6 +89,19 @@ impl Template {
             }
         }
         errors
+    }
+
+    /// Refuses the text so far if it is too long, or if its statement at `start` is.
+    fn check_length(&self, start: usize, place: Location) -> Result<(), SqlError> {
+        let (what, limit, help) = if self.text.len() - start > STATEMENT_BYTES_MAX {
+            ("statement", STATEMENT_BYTES_MAX, "put its data into a file and read it as a table")
+        } else if self.text.len() > SCRIPT_BYTES_MAX {
+            ("script", SCRIPT_BYTES_MAX, "split it into several scripts")
+        } else {
+            return Ok(());
+        };
+        let message = format!("a {what} of more than {} MiB is not supported", limit >> 20);
+        Err(SqlError::at_location(SqlErrorCode::Unsupported, place, message).with_help(help))
     }
 
     fn push(&mut self, c: char, place: Location) {

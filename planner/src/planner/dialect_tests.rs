@@ -45,7 +45,7 @@ fn expressions_and_queries_that_are_too_deep_are_refused() {
         for (sql, expected) in [
             (sum(200_000), "an expression of more than 1000 operators is not supported"),
             (union(202), "a query of more than 200 joins and set operations is not supported"),
-            (cases(100), "an expression that is nested so deeply is not supported"),
+            (cases(201), "nesting of more than 200 levels is not supported"),
         ] {
             let errors = plan(&mut session, &sql).expect_err("is too deep");
             assert_eq!(errors.0[0].message, expected);

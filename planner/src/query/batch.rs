@@ -23,7 +23,7 @@ use crate::analysis::{enforces, source_options};
 use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
 use crate::lower::{free_name, part_name, physical};
-use crate::rewrite::{self, batch_rules, correlated, guarded, leaves};
+use crate::rewrite::{self, batch_rules, correlated, guarded, last_taken_number, leaves};
 use crate::settings::Settings;
 use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
@@ -44,7 +44,8 @@ impl BatchPlan {
     /// `Unsupported`, with the construct's name.
     pub(super) fn of(plan: LogicalPlan, settings: &Settings) -> Result<Self> {
         // Guards come after DataFusion's rules, which would undo them.
-        let optimized = guarded(with_names_of_parts(optimized(&plan)?)?)?;
+        let optimized =
+            guarded(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
         let optimized = without_empty_relations(optimized)?.rewrite_up(leaves::of_node)?.data;
         let filtered = with_filters_at_sources(constants::hidden(optimized)?)?;
         let parallelism = settings.parallelism().unwrap_or(1);
@@ -69,8 +70,12 @@ pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// Names what several expressions compute alike as it is written, and not by DataFusion's numbers:
-/// messages show it.
-fn with_names_of_parts(plan: LogicalPlan) -> Result<LogicalPlan> {
+/// messages show it. Names with numbers up to `taken` are the user's.
+fn with_names_of_parts(plan: LogicalPlan, taken: usize) -> Result<LogicalPlan> {
+    let is_generated = |name: &str| {
+        let number = name.strip_prefix(NUMBERED_PART).and_then(|it| it.parse::<u32>().ok());
+        number.is_some_and(|number| number as usize > taken)
+    };
     let mut names: HashMap<String, String> = HashMap::new();
     let renamed = plan.rewrite_up(|node| {
         let schema = merge_schema(&node.inputs());
@@ -84,7 +89,7 @@ fn with_names_of_parts(plan: LogicalPlan) -> Result<LogicalPlan> {
                 })
             })?;
             known.transform_data(|expr| match expr {
-                Expr::Alias(alias) if alias.name.starts_with(NUMBERED_PART) => {
+                Expr::Alias(alias) if is_generated(&alias.name) => {
                     let is_taken = |name: &str| {
                         schema.has_column_with_unqualified_name(name)
                             || names.values().any(|taken| taken == name)

@@ -9,6 +9,7 @@ use datafusion::logical_expr::{
 use rainstorm_engine::graph::LimitSpec;
 use sqlparser::tokenizer::Span;
 
+use crate::analysis::free_name;
 use crate::error::{fail, unsupported};
 use crate::rewrite::{first_rows, needs_top_n};
 use crate::script::SortColumn;
@@ -97,7 +98,9 @@ fn take_sort(sort: Sort, mut columns: Vec<Expr>) -> Result<(LogicalPlan, Vec<Sor
         let wanted = unaliased(&by.expr);
         let known = columns.iter().position(|column| unaliased(column) == wanted);
         let index = known.unwrap_or_else(|| {
-            columns.push(wanted.clone().alias(format!("order_by_{}", order_by.len())));
+            let is_taken = |name: &str| columns.iter().any(|it| it.qualified_name().1 == name);
+            let name = free_name(format!("order_by_{}", order_by.len()), is_taken);
+            columns.push(wanted.clone().alias(name));
             columns.len() - 1
         });
         order_by.push(SortColumn { index, descending: !by.asc, nulls_first: by.nulls_first });

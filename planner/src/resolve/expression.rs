@@ -3,17 +3,20 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use arrow::datatypes::DataType;
 use rainstorm_engine::function::{
-    Arithmetic, CHECKED_CHAIN, Registry, WIDE_SUM, WRAPPING_SUM, is_drawn,
+    Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, Registry, STAGED, WIDE_SUM, WRAPPING_SUM, is_drawn,
 };
 use sqlparser::ast::{
-    AccessExpr, CastKind, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
+    AccessExpr, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, Ident, ObjectNamePart, Query, Spanned, Value, ValueWithSpan, VisitorMut,
 };
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
+use super::expansion::{
+    check_nodes, definition_of, expanded_body, expanded_nodes, has_large_operands, is_unexpanded,
+    nodes,
+};
 use super::frame;
 use super::like::rewrite_escape;
 use super::literal::rewrite_literal;
@@ -24,11 +27,10 @@ use super::rewrite::{
 };
 use super::scope::Scope;
 use super::tuples;
-use crate::catalog::FunctionDefinition;
 use crate::error::{SqlError, SqlErrorCode, counted, drawn_twice, suggest};
-use crate::parse::{interval, named_type};
+use crate::parse::interval;
 use crate::statement::ObjectKind;
-use crate::visit::{visit_expressions, visit_mut};
+use crate::visit::visit_expressions;
 
 /// Windowing table functions, which are also the group windows of older Flink SQL.
 pub(super) const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
@@ -143,6 +145,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                     tuples::is_in(values, subquery, *negated, self.resolver.context.functions);
                 test.map_err(|error| self.resolver.errors.push(error)).ok()
             }
+            other if self.resolver.leaves_unexpanded(other) => None,
             Expr::Function(function) => self.resolver.rewrite(function),
             other => rewrite_rounding(other)
                 .or_else(|| rewrite_quantified(other))
@@ -151,6 +154,11 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                 .or_else(|| interval::multiply(other)),
         };
         if let Some(rewritten) = rewritten {
+            if let Err(error) = check_nodes(nodes(&rewritten), expr) {
+                self.resolver.errors.push(error);
+                *expr = Expr::value(Value::Null);
+                return ControlFlow::Continue(());
+            }
             self.resolver.no_draw_copied(expr, &rewritten);
             *expr = rewritten;
         }
@@ -239,6 +247,20 @@ impl Resolver<'_> {
         self.errors.push(SqlError::at(SqlErrorCode::Type, function.name.span(), message));
     }
 
+    /// Tells whether the binder is to expand an expression, so that its operands are not copied.
+    fn leaves_unexpanded(&self, expr: &Expr) -> bool {
+        let has_its_arguments = || match expr {
+            Expr::Function(call) => definition_of(self.context, call)
+                .zip(plain_arguments(&call.args))
+                .is_some_and(|(definition, arguments)| definition.args.len() == arguments.len()),
+            _ => true,
+        };
+        !self.is_stored
+            && is_unexpanded(self.context, expr)
+            && has_large_operands(expr)
+            && has_its_arguments()
+    }
+
     /// Returns what a call stands for, where it stands for another expression.
     fn rewrite(&mut self, function: &Function) -> Option<Expr> {
         if let Some(expanded) = self.expand(function) {
@@ -278,8 +300,7 @@ impl Resolver<'_> {
 
     /// Returns what a call of a function that is written as an expression stands for.
     fn expand(&mut self, function: &Function) -> Option<Expr> {
-        let [ObjectNamePart::Identifier(name)] = function.name.0.as_slice() else { return None };
-        let definition = self.context.session.function(&name.value)?;
+        let definition = definition_of(self.context, function)?;
         let arguments = plain_arguments(&function.args)?;
         if arguments.len() != definition.args.len() {
             let message = format!(
@@ -288,12 +309,14 @@ impl Resolver<'_> {
                 counted(definition.args.len(), "argument"),
                 arguments.len()
             );
-            self.errors.push(SqlError::at(SqlErrorCode::Type, name.span, message));
+            self.errors.push(SqlError::at(SqlErrorCode::Type, function.name.span(), message));
             return None;
         }
-        let mut body = (*definition.body).clone();
-        let _ = visit_mut(&mut body, &mut Substitution { definition, arguments: &arguments });
-        Some(cast(body, &definition.return_type))
+        if let Err(error) = check_nodes(expanded_nodes(definition, &arguments), &function.name) {
+            self.errors.push(error);
+            return Some(Expr::value(Value::Null));
+        }
+        Some(expanded_body(definition, &arguments))
     }
 }
 
@@ -309,7 +332,7 @@ pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
     // What plans are made of in the place of operators has no meaning in SQL.
     let name = &name.to_lowercase();
     if Arithmetic::of(name).is_some()
-        || [CHECKED_CHAIN, WIDE_SUM, WRAPPING_SUM].contains(&name.as_str())
+        || [CHECKED_CHAIN, CHECKED_CONCAT, STAGED, WIDE_SUM, WRAPPING_SUM].contains(&name.as_str())
     {
         return false;
     }
@@ -343,43 +366,6 @@ pub(super) fn plain_arguments(arguments: &FunctionArguments) -> Option<Vec<Expr>
                 _ => None,
             })
             .collect(),
-    }
-}
-
-fn cast(expr: Expr, data_type: &DataType) -> Expr {
-    Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(Expr::Nested(Box::new(expr))),
-        data_type: named_type(data_type),
-        array: false,
-        format: None,
-    }
-}
-
-/// Puts arguments in the place of a function's parameters.
-struct Substitution<'a> {
-    definition: &'a FunctionDefinition,
-    arguments: &'a [Expr],
-}
-
-impl VisitorMut for Substitution<'_> {
-    type Break = ();
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        let names = match &*expr {
-            Expr::Identifier(name) => vec![name.clone()],
-            Expr::CompoundIdentifier(names) => names.clone(),
-            _ => Vec::new(),
-        };
-        let parameter =
-            |name: &Ident| self.definition.args.iter().position(|(known, _)| *known == name.value);
-        if let [first, fields @ ..] = names.as_slice()
-            && let Some(index) = parameter(first)
-        {
-            let argument = cast(self.arguments[index].clone(), &self.definition.args[index].1);
-            *expr = with_fields(argument, fields);
-        }
-        ControlFlow::Continue(())
     }
 }
 

@@ -5,6 +5,8 @@
 //! written as expressions become those expressions. What it cannot see into, it lets through;
 //! binding reports what is left.
 
+mod expanded_size;
+mod expansion;
 mod expression;
 mod frame;
 mod like;
@@ -34,6 +36,8 @@ use crate::session::QueryContext;
 use crate::statement::{Insert, ObjectKind};
 use crate::table_options::check_hint;
 use crate::visit::visit_mut;
+pub(crate) use expanded_size::check_expanded_size;
+pub(crate) use expansion::{expansion, is_unexpanded};
 use expression::ExpressionVisitor;
 pub(crate) use expression::is_built_in;
 pub(crate) use relation::constraint;
@@ -75,7 +79,7 @@ pub(crate) fn resolve_expression(
     expr: &Expr,
     schema: &Schema,
 ) -> Result<Expr, SqlErrors> {
-    let mut resolver = Resolver::over(context, expr);
+    let mut resolver = Resolver { is_stored: true, ..Resolver::over(context, expr) };
     let mut node = expr.clone();
     let columns = Columns::of_schema(schema);
     let scope = Scope::of(RelationScope { columns, ..RelationScope::default() });
@@ -92,11 +96,13 @@ struct Resolver<'a> {
     /// WITH queries in scope, inner ones last.
     ctes: Vec<(String, Columns)>,
     view_depth: usize,
+    /// Whether the result goes into the catalog, where functions must be expanded.
+    is_stored: bool,
 }
 
 impl<'a> Resolver<'a> {
     fn new(context: QueryContext<'a>) -> Self {
-        Self { context, errors: Vec::new(), ctes: Vec::new(), view_depth: 0 }
+        Self { context, errors: Vec::new(), ctes: Vec::new(), view_depth: 0, is_stored: false }
     }
 
     /// Starts with what is not supported of a part of a statement.

@@ -10,7 +10,7 @@ use sqlparser::tokenizer::Span;
 use super::expression::WINDOW_FUNCTIONS;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
 use super::star::{self, Shown};
-use super::{MAX_VIEW_DEPTH, Resolver, system, using};
+use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system, using};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::hint;
@@ -238,7 +238,8 @@ impl Resolver<'_> {
 
     /// Returns a view's columns. What is wrong inside it is reported when it is bound.
     fn view_columns(&mut self, view: &ViewDefinition) -> Columns {
-        if self.view_depth >= MAX_VIEW_DEPTH {
+        let is_too_large = || check_expanded_size(self.context.session, &view.query).is_err();
+        if self.view_depth >= MAX_VIEW_DEPTH || self.view_depth == 0 && is_too_large() {
             return Columns::open();
         }
         let mut inner = Resolver::new(self.context);

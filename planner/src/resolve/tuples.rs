@@ -12,6 +12,7 @@ use sqlparser::ast::{
 
 use super::expression::plain_arguments;
 use super::rewrite::binary;
+use crate::analysis::free_name;
 use crate::error::{SqlError, unsupported};
 use crate::parse::snippet;
 use crate::visit::visit;
@@ -27,8 +28,11 @@ pub(super) fn is_in(
         let message = format!("IN (SELECT …) of several columns is not supported of {value}");
         return Err(unsupported(value.span(), message).with_help("select it as a column first"));
     }
-    let names = list(values, ", ", |index| format!(r#""value {index}""#));
-    let equal = list(values, " AND ", |index| format!(r#""value {index}" = ${index}"#));
+    // The values are moved into the subquery, where its columns would hide theirs.
+    let written = list(values, " ", |index| values[index].to_string());
+    let name = |index| free_name(format!("value {index}"), |name| written.contains(name));
+    let names = list(values, ", ", |index| format!(r#""{}""#, name(index)));
+    let equal = list(values, " AND ", |index| format!(r#""{}" = ${index}"#, name(index)));
     let any = format!(r#"SELECT 1 FROM (VALUES (0)) AS "rows of IN" ({names}) WHERE ({equal})"#);
     let not = if negated { "NOT" } else { "" };
     let text = format!(
@@ -112,7 +116,7 @@ pub(super) fn count_as_one(call: &mut Function) {
     }
 }
 
-fn list(values: &[Expr], separator: &str, item: fn(usize) -> String) -> String {
+fn list(values: &[Expr], separator: &str, item: impl Fn(usize) -> String) -> String {
     (0..values.len()).map(item).collect::<Vec<_>>().join(separator)
 }
 

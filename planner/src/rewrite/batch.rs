@@ -12,8 +12,11 @@ use rainstorm_engine::function::aggregate_name;
 use super::empty::EliminateEmpty;
 use super::fallible::can_fail;
 use super::filters::PushDownFilters;
+use super::generated_names::has_distinct_alias;
+use super::inlining::PruneProjections;
 use super::marks::MarkSubqueries;
 use super::{Rule, Rules, Simplify};
+use crate::walk::has_expression;
 
 /// A rule that joins by all conditions as by the last: by `=` as by IS NOT DISTINCT FROM.
 pub(super) const JOINS_ALL_ALIKE: &str = "eliminate_cross_join";
@@ -24,13 +27,14 @@ pub(super) const JOINS_ALL_ALIKE: &str = "eliminate_cross_join";
 /// None of its own.
 pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     let adds_up = has_sum(plan)?;
+    let has_alias = has_distinct_alias(plan)?;
     let guards = has_guards(plan)?;
     let compares_nulls = compares_nulls(plan)?;
-    let is_volatile = has_part(plan, Expr::is_volatile_node)?;
+    let is_volatile = has_expression(plan, Expr::is_volatile_node)?;
     let is_right = |name: &str| match name {
         // It takes the sum of partial sums where DISTINCT stands beside SUM; these would have to
         // fit the type of the whole.
-        "single_distinct_aggregation_to_group_by" => !adds_up,
+        "single_distinct_aggregation_to_group_by" => !adds_up && !has_alias,
         // It computes what the first of several conditions has in common with others for all rows,
         // but those that cannot fail go first.
         "common_sub_expression_eliminate" => !guards,
@@ -47,6 +51,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
             "push_down_filter" => Arc::new(PushDownFilters::default()),
             "propagate_empty_relation" => Arc::new(EliminateEmpty::default()),
             "simplify_expressions" => Arc::new(Simplify::default()),
+            "optimize_projections" => Arc::new(PruneProjections::default()),
             _ => rule,
         }
     };
@@ -75,21 +80,10 @@ fn has_guards(plan: &LogicalPlan) -> Result<bool> {
 
 /// Tells whether something is equal where both sides are null.
 pub(super) fn compares_nulls(plan: &LogicalPlan) -> Result<bool> {
-    has_part(
+    has_expression(
         plan,
         |part| matches!(part, Expr::BinaryExpr(binary) if binary.op == Operator::IsNotDistinctFrom),
     )
-}
-
-fn has_part(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
-    let mut found = false;
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
-            found |= expr.exists(|part| Ok(is_meant(part)))?;
-            Ok(TreeNodeRecursion::Continue)
-        })
-    })?;
-    Ok(found)
 }
 
 fn has_sum(plan: &LogicalPlan) -> Result<bool> {

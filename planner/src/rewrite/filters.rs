@@ -16,6 +16,8 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, 
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
+use super::Inlined;
+use crate::analysis::Lineage;
 use crate::coerce::draws;
 
 /// Pushes filters down as DataFusion does, where that is right.
@@ -40,9 +42,35 @@ impl OptimizerRule for PushDownFilters {
         if is_about_no_column_of_groups(&plan) {
             return Ok(Transformed::no(plan));
         }
-        let (plan, drawn) = Drawn::taken_off(plan);
+        let (plan, costly) = without_costly_conditions(plan);
+        let (plan, mut drawn) = Drawn::taken_off(plan);
+        drawn.above.extend(costly);
         self.0.rewrite(plan, config)?.map_data(|plan| drawn.put_back(plan))
     }
+}
+
+/// Takes those conditions off a filter that would grow too much on their way down.
+fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
+    let LogicalPlan::Filter(filter) = &plan else { return (plan, Vec::new()) };
+    if !matches!(*filter.input, LogicalPlan::Projection(_)) {
+        return (plan, Vec::new());
+    }
+    let lineage = Lineage::<Inlined>::below(&plan);
+    let is_costly = |it: &&Expr| Inlined::of(it, &|column| lineage.column(column)).is_excessive();
+    let (costly, others): (Vec<_>, Vec<_>) =
+        split_conjunction(&filter.predicate).into_iter().partition(is_costly);
+    if costly.is_empty() {
+        return (plan, Vec::new());
+    }
+    let rest = match conjunction(others.into_iter().cloned()) {
+        Some(predicate) => {
+            let mut filter = filter.clone();
+            filter.predicate = predicate;
+            LogicalPlan::Filter(filter)
+        }
+        None => filter.input.as_ref().clone(),
+    };
+    (rest, costly.into_iter().cloned().collect())
 }
 
 /// Makes one filter of those right above each other. The rule would, and go on with it unseen.

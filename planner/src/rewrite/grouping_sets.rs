@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::graph::ChangelogMode;
 
+use crate::analysis::internal_name;
 use crate::stream::{Results, derive};
 
 /// What the id of a row's set is called on the way.
@@ -89,23 +90,26 @@ impl Sets<'_> {
     /// Returns the groups of all sets: keys, id, aggregates.
     fn grouped(&self) -> Result<LogicalPlan> {
         let Aggregate { input, aggr_expr, .. } = self.aggregate;
-        let zero = self.id(0)?;
+        let name = |name: String| internal_name(name, &[input.schema()]);
+        let (zero, set) = (self.id(0)?, name(SET.to_owned()));
         let mut groups = Vec::new();
         for (index, key) in self.keys.iter().copied().enumerate() {
             let bit = 1 << (self.keys.len() - 1 - index);
             groups.push(if self.ids.iter().all(|id| id & bit == 0) {
                 key.clone()
             } else {
-                let is_in_set = (ident(SET) & lit(self.id(bit)?)).eq(lit(zero.clone()));
-                when(is_in_set, key.clone()).end()?.alias(format!("{} or all", key.schema_name()))
+                let is_in_set = (ident(&set) & lit(self.id(bit)?)).eq(lit(zero.clone()));
+                when(is_in_set, key.clone())
+                    .end()?
+                    .alias(name(format!("{} or all", key.schema_name())))
             });
         }
         let ids = self.ids.iter().map(|id| self.id(*id)).collect::<Result<Vec<_>>>()?;
         let ids = lit(ScalarValue::List(ScalarValue::new_list_nullable(&ids, &zero.data_type())));
         let grouped = LogicalPlanBuilder::from(input.as_ref().clone())
-            .project(input.schema().iter().map(Expr::from).chain([ids.alias(SET)]))?
-            .unnest_column(Column::new_unqualified(SET))?
-            .aggregate(groups.into_iter().chain([ident(SET)]), aggr_expr.clone())?;
+            .project(input.schema().iter().map(Expr::from).chain([ids.alias(&set)]))?
+            .unnest_column(Column::new_unqualified(&set))?
+            .aggregate(groups.into_iter().chain([ident(&set)]), aggr_expr.clone())?;
         let columns = grouped.schema().iter().map(Expr::from).collect();
         numbered(grouped, columns)
     }

@@ -11,12 +11,15 @@ mod durations;
 mod empty;
 mod fallible;
 mod filters;
+mod generated_names;
 mod grouping_sets;
 mod guards;
+mod inlining;
 mod keys;
 pub(crate) mod leaves;
 mod marks;
 mod simplify;
+mod staged;
 mod top_n;
 mod volatile;
 mod watermarks;
@@ -31,22 +34,25 @@ use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
 use datafusion::optimizer::eliminate_filter::EliminateFilter;
 use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
 use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
-use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::optimize_unions::OptimizeUnions;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;
 use datafusion::optimizer::scalar_subquery_to_join::ScalarSubqueryToJoin;
-use datafusion::optimizer::{Optimizer, OptimizerContext, OptimizerRule};
+use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerContext, OptimizerRule};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::batch_rules;
 use self::empty::EliminateEmpty;
 pub(crate) use self::fallible::can_fail;
 use self::filters::PushDownFilters;
+pub(crate) use self::generated_names::last_taken_number;
 pub(crate) use self::guards::{Asked, filtered, guarded, lazy};
+pub(crate) use self::inlining::Inlined;
+use self::inlining::PruneProjections;
 use self::marks::MarkSubqueries;
 pub(crate) use self::simplify::Simplify;
 pub(crate) use self::top_n::{first_rows, needs_top_n};
+use crate::coerce::with_checked_constants;
 use crate::error::{fail, unsupported};
 use crate::options::options;
 use crate::stream::{self, Results};
@@ -75,7 +81,7 @@ fn rules(plan: &LogicalPlan) -> Result<Rules> {
         Arc::new(EliminateEmpty::default()),
         Arc::new(EliminateOuterJoin::new()),
         Arc::new(PushDownFilters::default()),
-        Arc::new(OptimizeProjections::new()),
+        Arc::new(PruneProjections::default()),
     ];
     if batch::compares_nulls(plan)? {
         rules.retain(|rule| rule.name() != batch::JOINS_ALL_ALIKE);
@@ -88,7 +94,7 @@ fn last_rules() -> Rules {
     vec![
         Arc::new(Simplify::default()),
         Arc::new(EliminateFilter::new()),
-        Arc::new(OptimizeProjections::new()),
+        Arc::new(PruneProjections::default()),
     ]
 }
 
@@ -126,8 +132,10 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
     // Without a start time nothing folds the current time into a constant.
     let context = OptimizerContext::new_with_config_options(Arc::new(options()))
         .without_query_execution_start_time();
+    context.alias_generator().update_min_id(last_taken_number(&plan)?);
     let optimize = |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {});
-    keys::hidden_from(plan, optimize).map_err(|error| match error.find_root() {
+    let optimized = keys::hidden_from(staged::compiled(plan)?, optimize);
+    optimized.and_then(with_checked_constants).map_err(|error| match error.find_root() {
         // Columns are lost or doubled where conditions are pulled out of subqueries.
         DataFusionError::SchemaError(..) => correlated(),
         _ => error,

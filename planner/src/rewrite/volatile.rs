@@ -3,13 +3,16 @@
 //! A row that is taken back must have the values with which it came. Projections and filters keep them, so all other
 //! nodes have theirs computed by one.
 
+use std::sync::Arc;
+
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchema, JoinType};
+use datafusion::common::{DFSchema, DFSchemaRef, JoinType};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::graph::ChangelogMode;
 
+use crate::analysis::internal_name;
 use crate::stream::{Results, derive};
 use crate::visit::Rewrite;
 
@@ -24,6 +27,7 @@ pub(super) fn of_plan(plan: LogicalPlan, results: Results) -> Result<LogicalPlan
             return Ok(Transformed::no(node));
         }
         let columns = node.schema().columns();
+        values.taken = node.inputs().iter().map(|input| Arc::clone(input.schema())).collect();
         let node = match node {
             LogicalPlan::Join(join) => values.of_join(join)?,
             other => values.of_single(&other)?,
@@ -54,11 +58,14 @@ struct Values {
     calls: Vec<Expr>,
     /// How many columns were made before, so that each has a name of its own.
     appended: usize,
+    /// The inputs of the node that is being rewritten.
+    taken: Vec<DFSchemaRef>,
 }
 
 impl Values {
     fn name(&self, place: usize) -> String {
-        format!("drawn value {}", self.appended + place + 1)
+        let taken: Vec<&DFSchema> = self.taken.iter().map(AsRef::as_ref).collect();
+        internal_name(format!("drawn value {}", self.appended + place + 1), &taken)
     }
 
     /// Puts columns in the place of the volatile calls that can be computed of an input's rows.

@@ -19,6 +19,7 @@ use super::property::{
     WindowPart,
 };
 use super::rules::{column_of, only};
+use crate::analysis::internal_name;
 
 /// The last column of sessions of lines.
 pub(crate) const FIRED_AT: &str = "time of the firing";
@@ -50,8 +51,8 @@ impl SessionTable {
 
     /// Cuts the same sessions of the rows that stand after these lines.
     pub(crate) fn of_lines(&self, lines: LogicalPlan) -> Result<Self> {
-        let fired_at =
-            Field::new(FIRED_AT, DataType::Timestamp(TimeUnit::Millisecond, None), false);
+        let name = internal_name(FIRED_AT, &[lines.schema()]);
+        let fired_at = Field::new(name, DataType::Timestamp(TimeUnit::Millisecond, None), false);
         let schema = with_window_columns(lines.schema())?
             .join(&Schema::new([Arc::new(fired_at)]).try_into()?)?;
         Ok(Self { input: lines, is_of_lines: true, schema: Arc::new(schema), ..self.clone() })

@@ -8,7 +8,8 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, ident};
 
 use super::columns;
-use super::windows::timed_lines;
+use super::windows::{last_column, timed_lines};
+use crate::analysis::internal_name;
 use crate::stream::{
     FIRED_AT, SessionTable, WINDOW_COLUMNS, WindowTable, column_of, node_of, plan_of,
 };
@@ -50,7 +51,7 @@ fn of_aggregate(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     if let Some((input, session)) = with_firing(&aggregate.input)?
         && session.into_iter().all(is_key)
     {
-        let keys = aggregate.group_expr.iter().cloned().chain([ident(FIRED_AT)]);
+        let keys = aggregate.group_expr.iter().cloned().chain(columns(&input).pop());
         let groups =
             LogicalPlanBuilder::from(input).aggregate(keys, aggregate.aggr_expr.clone())?;
         return groups.project(columns(&plan))?.build().map(Transformed::yes);
@@ -79,7 +80,7 @@ fn with_firing(plan: &LogicalPlan) -> Result<Option<(LogicalPlan, Vec<usize>)>> 
     }
     let place = |column| exprs.iter().position(|it| column_of(it, below.schema()) == Some(column));
     let Some(session) = session.into_iter().map(place).collect() else { return Ok(None) };
-    let rows =
-        LogicalPlanBuilder::from(input).project(exprs.into_iter().chain([ident(FIRED_AT)]))?;
+    let fired_at = last_column(&input, internal_name(FIRED_AT, &[plan.schema()]));
+    let rows = LogicalPlanBuilder::from(input).project(exprs.into_iter().chain([fired_at]))?;
     Ok(Some((rows.build()?, session)))
 }

@@ -6,7 +6,8 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
-use super::{COPIES, columns, sessions, standing};
+use super::{columns, counts_copies, sessions, standing};
+use crate::analysis::internal_name;
 use crate::stream::{
     TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
 };
@@ -29,10 +30,10 @@ fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<Logi
         && let Some(time) = &table.time
         && let Some(lines) = timed_lines(&table.input, time)?
     {
+        let kind = lines.schema().fields().len() - 1;
         let lines = plan_of(WindowTable::try_new(lines, table.window, table.time.clone())?);
         let mut row = columns(&lines);
-        row.retain(|column| column.qualified_name().1 != KIND);
-        let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![ident(KIND)]);
+        let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(kind)]);
         return standing(lines.into(), row, weight, functions)?
             .project(columns(&plan))?
             .build()
@@ -58,9 +59,7 @@ pub(super) fn timed_lines(plan: &LogicalPlan, time: &Expr) -> Result<Option<Logi
 
 /// Returns the changes of a plan's rows with their kinds last, where each comes of one line of a changelog.
 fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
-    if matches!(plan, LogicalPlan::Unnest(_))
-        && plan.schema().has_column_with_unqualified_name(COPIES)
-    {
+    if matches!(plan, LogicalPlan::Unnest(_)) {
         return scanned(plan);
     }
     let (inputs, exprs) = (plan.inputs(), plan.expressions());
@@ -71,15 +70,17 @@ fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let Some(lines) = lines(input)? else { return Ok(None) };
     if let LogicalPlan::Projection(_) = plan {
         // A retraction is of the row that has all of its values, also those that nobody asks for.
+        let name = |name: String| internal_name(name, &[plan.schema()]);
         let mut dropped = columns(&lines);
         dropped.pop();
         dropped.retain(|column| !exprs.iter().any(|it| unaliased(it) == column));
         let dropped = dropped
             .into_iter()
             .enumerate()
-            .map(|(at, it)| it.alias(format!("column {at} of the line")));
+            .map(|(at, it)| it.alias(name(format!("column {at} of the line"))));
+        let kind = last_column(&lines, name(KIND.to_owned()));
         return LogicalPlanBuilder::from(lines)
-            .project(exprs.iter().cloned().chain(dropped).chain([ident(KIND)]))?
+            .project(exprs.iter().cloned().chain(dropped).chain([kind]))?
             .build()
             .map(Some);
     }
@@ -88,14 +89,21 @@ fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     passes.then(|| plan.with_new_exprs(exprs, vec![lines])).transpose()
 }
 
+/// Returns the last column of a plan, under the name `name`.
+pub(super) fn last_column(plan: &LogicalPlan, name: String) -> Expr {
+    let last = plan.schema().qualified_field(plan.schema().fields().len() - 1);
+    if *last.1.name() == name { ident(name) } else { Expr::from(last).alias(name) }
+}
+
 /// Returns what [`rows`](super::rows) adds up.
 fn scanned(rows: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    // A projection and a filter stand between the UNNEST and the sum.
     let mut nodes = std::iter::successors(Some(rows), |plan| plan.inputs().pop());
-    if let Some(LogicalPlan::Aggregate(sum)) =
-        nodes.find(|it| matches!(it, LogicalPlan::Aggregate(_)))
+    if let Some(LogicalPlan::Aggregate(sum)) = nodes.nth(3)
+        && counts_copies(sum)
         && let scan @ LogicalPlan::TableScan(_) = &*sum.input
     {
-        let kind = columns(scan).swap_remove(0).alias(KIND);
+        let kind = columns(scan).swap_remove(0).alias(internal_name(KIND, &[&sum.schema]));
         let columns = sum.group_expr.iter().cloned().chain([kind]);
         return LogicalPlanBuilder::from(scan.clone()).project(columns)?.build().map(Some);
     }

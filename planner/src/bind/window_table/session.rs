@@ -8,6 +8,7 @@ use rainstorm_engine::graph::Window;
 use sqlparser::ast::{Expr as SqlExpr, Spanned};
 
 use super::{Call, milliseconds, resolve};
+use crate::analysis::internal_name;
 use crate::error::{fail, unsupported};
 use crate::stream::{Domain, SessionTable, WINDOW_COLUMNS, WindowTable, plan_of};
 
@@ -47,11 +48,11 @@ impl Call {
 
 /// Cuts sessions by the millisecond in which each row comes, which is the time of a window that short.
 fn sessions_of_arrival(input: LogicalPlan, keys: Vec<Expr>, gap_ms: i64) -> Result<LogicalPlan> {
-    const ARRIVAL: &str = "time of arrival";
+    let arrival = internal_name("time of arrival", &[input.schema()]);
     let columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();
     let instants = WindowTable::try_new(input, Window::Tumble { size_ms: 1, offset_ms: 0 }, None)?;
     let [.., time] = WINDOW_COLUMNS.map(ident);
-    let timed = project(plan_of(instants), columns.iter().cloned().chain([time.alias(ARRIVAL)]))?;
-    let sessions = SessionTable::try_new(timed, keys, ident(ARRIVAL), gap_ms)?;
+    let timed = project(plan_of(instants), columns.iter().cloned().chain([time.alias(&arrival)]))?;
+    let sessions = SessionTable::try_new(timed, keys, ident(arrival), gap_ms)?;
     project(plan_of(sessions), columns.into_iter().chain(WINDOW_COLUMNS.map(ident)))
 }
