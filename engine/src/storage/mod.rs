@@ -3,6 +3,7 @@
 mod input;
 mod listing;
 mod local;
+mod reserved;
 mod special;
 mod system;
 
@@ -15,6 +16,7 @@ use object_store::path::Path;
 
 pub(crate) use input::{Input, InputBlocks};
 pub use local::LocalStore;
+pub use reserved::{SYSTEM_DIRECTORIES, is_system_path};
 pub use system::{SystemRows, SystemScan, SystemTables};
 
 use crate::{Error, Result};
