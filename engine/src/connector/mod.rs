@@ -247,9 +247,43 @@ impl CommitId {
     }
 }
 
+/// What a table consists of at one moment, in the connector's own terms. For files, their names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableSnapshot(pub Vec<String>);
+
 /// A table that can be written.
 #[async_trait]
 pub trait Sink: Debug + Send + Sync {
+    /// Checks, without changing anything, that a new job may write the table. Returns the table's
+    /// present content if the job is going to replace it.
+    ///
+    /// # Errors
+    /// `Invalid` if the job must not start, `Storage`.
+    async fn snapshot(&self) -> Result<Option<TableSnapshot>> {
+        Ok(None)
+    }
+
+    /// Records the snapshot that a job replaces, before a generation runs from the beginning. The
+    /// snapshot was taken before the job's sources listed their splits. It `is_exact` if the table
+    /// was still the same afterwards.
+    ///
+    /// # Errors
+    /// `Storage`; calling again is safe.
+    async fn start(
+        &self,
+        _job: &JobId,
+        _generation: Generation,
+        _snapshot: TableSnapshot,
+        _is_exact: bool,
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns what the user should be told about the commits since the last call.
+    async fn take_warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Makes the writer of a subtask. `attempt` is unique among all writers of the job, now and
     /// after every restart, and goes into the names of what is staged: the job's id, generation,
     /// attempt and stage, joined by `-`, so that committers know what dead attempts of a job left.

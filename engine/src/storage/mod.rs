@@ -1,5 +1,6 @@
 //! Where files are: object stores by URL scheme.
 
+pub(crate) mod data_directory;
 mod input;
 mod listing;
 mod local;

@@ -18,7 +18,7 @@ pub fn is_system_path(path: &Path) -> bool {
         (Some("_logs" | "_uploads"), _, _)
             | (Some("catalog"), Some("default"), _)
             | (Some("members"), Some("admin-states"), _)
-            | (Some("jobs"), Some(_), Some("known" | "run" | "steps" | "submitted"))
+            | (Some("jobs"), Some(_), Some("known" | "run" | "steps" | "stopped" | "submitted"))
     )
 }
 
@@ -32,6 +32,7 @@ mod tests {
         for path in [
             "catalog/default",
             "jobs/a/run",
+            "jobs/a/stopped",
             "jobs/a/steps",
             "jobs/a/steps/1/manifests/2",
             "members/admin-states",

@@ -1,18 +1,20 @@
 //! The commits of a table: numbered lists of files, each created once and never changed.
 //!
 //! A table's rows are those of the files that its standing commits name, from the last one that
-//! replaces everything on. A commit stands unless its job has gone back to a checkpoint before it.
+//! replaces everything on, without the files that later ones remove by name. A commit stands unless
+//! its job has gone back to a checkpoint before it.
 //! Files that no standing commit names are not there yet, or not any more.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use object_store::path::Path;
 use object_store::{ObjectStore as _, PutMode};
 use serde_json::{Value, json};
 
-use super::commits::{Author, Change, Commit, TableFile};
+use super::commits::{Author, Change, Commit, TableFile, VERSION};
 use super::packs::{self, FOLDER, Numbers};
 use super::place::Place;
+use super::version::check_version;
 use crate::connector::CommitId;
 use crate::time::TimestampMs;
 use crate::{Epoch, Error, Generation, OperatorId, Result};
@@ -28,6 +30,18 @@ pub(super) struct CommitLog {
     /// With their numbers, apart from those that do nothing any more.
     commits: Vec<(u64, Commit)>,
     end: LogEnd,
+}
+
+/// A file that a commit adds.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Entry<'a> {
+    pub(super) name: &'a str,
+    /// Where its commit is in the order of the table's files.
+    pub(super) position: u64,
+    /// What its commit does.
+    pub(super) change: Change,
+    /// Whether it was in the directory before the first commit.
+    pub(super) is_adopted: bool,
 }
 
 /// How far back the commits of a table are read.
@@ -87,10 +101,8 @@ impl LogEnd {
 
     /// Tells whether a later generation of an author's sink has replaced the table. What earlier
     /// ones wrote is over then, however late they come to publish it.
-    fn is_superseded(&self, commit: &Commit) -> bool {
-        let Some(author) = &commit.author else { return false };
-        let overwrote = self.sink(author).and_then(|sink| sink.overwrote);
-        commit.change == Change::Overwrite && overwrote > Some(author.generation)
+    pub(super) fn has_later_overwrite(&self, author: &Author) -> bool {
+        self.sink(author).and_then(|sink| sink.overwrote) > Some(author.generation)
     }
 
     fn note(&mut self, number: u64, commit: &Commit) {
@@ -105,23 +117,20 @@ impl LogEnd {
         if commit.change == Change::RollBack {
             self.roll_backs.push(author.clone());
         }
-        if commit.change == Change::Overwrite {
+        if commit.change.replaces() {
             sink.overwrote = sink.overwrote.max(Some(author.generation));
         }
     }
 
-    /// Publishes a commit under the next free number, unless its author has done so already or
-    /// was superseded. Returns the number.
+    /// Publishes a commit that replaces no files under the next free number, unless its author has
+    /// done so already. Returns the number.
     pub(super) async fn publish(&mut self, place: &Place, commit: &Commit) -> Result<Option<u64>> {
         loop {
-            let known = commit.author.as_ref().is_some_and(|author| self.contains(author));
-            if known || self.is_superseded(commit) {
+            if commit.author.as_ref().is_some_and(|author| self.contains(author)) {
                 return Ok(None);
             }
             let number = self.next;
-            let roll_backs = (commit.change == Change::Overwrite).then(|| self.roll_backs.clone());
-            let content = Commit { roll_backs, ..commit.clone() }.to_json();
-            if create(place, Numbers::one(number), &content).await? {
+            if create(place, Numbers::one(number), &commit.to_json()).await? {
                 if !was_packed(place, number).await? {
                     self.note(number, commit);
                     return Ok(Some(number));
@@ -168,6 +177,12 @@ impl CommitLog {
             *self = Self::default();
         }
         let cover = packs::cover(&files, self.end.next);
+        for skipped in packs::gaps(&cover, self.end.next) {
+            // A listing is not atomic: it may miss a new commit and still have the next one.
+            if place.head(&path_of(place, skipped)).await?.is_some() {
+                return Ok(Some(skipped.name()));
+            }
+        }
         let mut newest_first = Vec::new();
         let mut rest = cover.as_slice();
         while !rest.is_empty() {
@@ -238,6 +253,29 @@ impl CommitLog {
         Ok(number)
     }
 
+    /// Publishes a commit directly after those that were read, and returns its number. If another
+    /// job has taken that number, it reads the new commits and returns `None`.
+    pub(super) async fn try_publish(
+        &mut self,
+        place: &Place,
+        commit: Commit,
+    ) -> Result<Option<u64>> {
+        let number = self.end.next;
+        let roll_backs = (commit.change == Change::Overwrite).then(|| self.end.roll_backs.clone());
+        let commit = Commit { roll_backs, ..commit };
+        if create(place, Numbers::one(number), &commit.to_json()).await?
+            && !was_packed(place, number).await?
+        {
+            self.add(number, commit);
+            return Ok(Some(number));
+        }
+        let files = place.list(&place.path.clone().join(FOLDER)).await?;
+        if self.read_on(place, files.keys(), Since::Beginning).await?.is_some() {
+            *self = Self::list(place, Since::Beginning).await?;
+        }
+        Ok(None)
+    }
+
     /// Returns the partition folders of the files that an author's commit adds.
     pub(super) fn folders_of(&self, author: &Author) -> BTreeSet<&str> {
         let files = self.find(author).map(|index| &self.commits[index].1.files);
@@ -255,7 +293,7 @@ impl CommitLog {
         let this = Author::new(id, sink);
         let mut begun = BTreeMap::new();
         let mut reached_ms = TimestampMs::MIN;
-        for commit in self.standing() {
+        for (_, commit) in self.standing() {
             let (Some(author), Some(times)) = (&commit.author, commit.times) else { continue };
             let is_own = author.is_beside(&this);
             if !is_own || !id.includes(Generation(author.generation), Epoch(author.epoch)) {
@@ -277,32 +315,43 @@ impl CommitLog {
 
     /// Returns the names of the table's files in the order of their commits.
     pub(super) fn visible(&self) -> Vec<&str> {
-        let overwrites = |commit: &Commit| commit.change == Change::Overwrite;
-        let standing = self.standing();
-        let begin = standing.iter().rposition(|commit| overwrites(commit)).unwrap_or(0);
-        let mut names = names(standing[begin..].iter().copied());
-        let mut seen = std::collections::HashSet::new();
-        names.retain(|name| seen.insert(*name));
-        names
+        self.entries().into_iter().map(|entry| entry.name).collect()
+    }
+
+    /// Returns the table's files in the order of their commits.
+    pub(super) fn entries(&self) -> Vec<Entry<'_>> {
+        let mut standing = self.standing();
+        let begin = standing.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
+        let current = &mut standing[begin.unwrap_or(0)..];
+        current.sort_by_key(|(number, it)| (it.position.unwrap_or(*number), it.position.is_none()));
+        let removed = current.iter().copied().flat_map(|(_, commit)| &commit.removes);
+        let mut left_out: HashSet<&str> = removed.map(String::as_str).collect();
+        let entries = current.iter().copied().flat_map(entries_of);
+        entries.filter(|entry| left_out.insert(entry.name)).collect()
     }
 
     /// Returns the commits that no other one undoes.
-    fn standing(&self) -> Vec<&Commit> {
+    fn standing(&self) -> Vec<&(u64, Commit)> {
         let roll_backs: Vec<_> =
             self.end.roll_backs.iter().cloned().map(Commit::roll_back).collect();
         let is_undone = |commit: &Commit| roll_backs.iter().any(|other| other.undoes(commit));
-        self.commits.iter().map(|(_, commit)| commit).filter(|commit| !is_undone(commit)).collect()
+        self.commits.iter().filter(|(_, commit)| !is_undone(commit)).collect()
     }
 
-    /// Returns the names of the files that an author's commit replaced.
-    pub(super) fn replaced_by(&self, author: &Author) -> Vec<&str> {
+    /// Returns the files that an author's commit replaced.
+    pub(super) fn replaced_by(&self, author: &Author) -> Vec<Entry<'_>> {
         let Some(index) = self.find(author) else { return Vec::new() };
         let (before, since) = self.commits.split_at(index);
-        let kept: BTreeSet<&str> =
-            names(since.iter().map(|(_, commit)| commit)).into_iter().collect();
-        let mut replaced = names(before.iter().map(|(_, commit)| commit));
-        replaced.retain(|name| !kept.contains(name));
-        replaced
+        // What earlier overwrites replaced is gone, and other files may have those names by now.
+        let begin = before.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
+        let before = &before[begin.unwrap_or(0)..];
+        let gone = before.iter().flat_map(|(_, commit)| &commit.removes).map(String::as_str);
+        let kept: BTreeSet<&str> = gone.chain(names(since.iter().map(|(_, it)| it))).collect();
+        let own = &since[0].1;
+        let removed: BTreeSet<&str> = own.removes.iter().map(String::as_str).collect();
+        let is_replaced = |name: &str| own.change == Change::Overwrite || removed.contains(name);
+        let entries = before.iter().flat_map(entries_of);
+        entries.filter(|entry| is_replaced(entry.name) && !kept.contains(entry.name)).collect()
     }
 
     /// Returns the names of the files that an author's rolling back undoes so far.
@@ -318,6 +367,15 @@ pub(super) fn folders<'a>(
     files: impl IntoIterator<Item = &'a TableFile>,
 ) -> impl Iterator<Item = &'a str> {
     files.into_iter().filter_map(|file| file.name.rsplit_once('/').map(|(folder, _)| folder))
+}
+
+fn entries_of((number, commit): &(u64, Commit)) -> impl Iterator<Item = Entry<'_>> {
+    commit.files.iter().map(move |file| Entry {
+        name: &file.name,
+        position: commit.position.unwrap_or(*number),
+        change: commit.change,
+        is_adopted: commit.author.is_none(),
+    })
 }
 
 /// Returns the names of the files that commits add.
@@ -343,6 +401,9 @@ async fn read(place: &Place, file: Numbers) -> Result<Option<Vec<(u64, Commit)>>
     let path = path_of(place, file);
     let Some(bytes) = place.get(&path).await? else { return Ok(None) };
     let value = serde_json::from_slice::<Value>(&bytes).ok();
+    if let Some(value) = &value {
+        check_version(value, VERSION, &format!("the commit '{}'", place.display(&path)))?;
+    }
     let commits = value.as_ref().and_then(|value| {
         if file.first == file.last {
             return Some(vec![(file.first, Commit::of_json(value)?)]);
@@ -372,13 +433,15 @@ async fn was_packed(place: &Place, number: u64) -> Result<bool> {
 /// Packs the commits that one completes a pack of, and deletes what older packs have replaced.
 pub(super) async fn pack(place: &Place, number: u64) -> Result<()> {
     for pack in Numbers::packs_due(number) {
-        let commits = without_effectless(read_parts(place, pack).await?);
+        let commits = packs::without_effectless(read_parts(place, pack).await?);
+        let version = commits.iter().map(|(_, commit)| commit.version()).max().unwrap_or(1);
         let commits = commits.into_iter().map(|(number, commit)| {
             let mut json = commit.to_json();
             json["number"] = number.into();
             json
         });
-        create(place, pack, &json!({ "commits": commits.collect::<Vec<_>>() })).await?;
+        let content = json!({ "version": version, "commits": commits.collect::<Vec<_>>() });
+        create(place, pack, &content).await?;
     }
     if Numbers::packs_due(number).next().is_none() {
         return Ok(());
@@ -403,29 +466,6 @@ async fn read_parts(place: &Place, pack: Numbers) -> Result<Vec<(u64, Commit)>> 
     Ok(commits)
 }
 
-/// Leaves out of a pack what is no part of the table any more: files that were replaced or taken back,
-/// and commits without any, unless they are their author's last.
-fn without_effectless(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
-    let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
-    let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);
-    let roll_backs: Vec<Commit> = roll_backs.map(|(_, commit)| commit.clone()).collect();
-    for (index, (_, commit)) in commits.iter_mut().enumerate() {
-        let is_undone = roll_backs.iter().any(|roll_back| roll_back.undoes(commit));
-        if is_undone || overwritten.is_some_and(|overwritten| index < overwritten) {
-            commit.files = Vec::new();
-        }
-    }
-    let mut seen = BTreeSet::new();
-    let mut kept: Vec<_> = commits.into_iter().rev().collect();
-    kept.retain(|(_, commit)| {
-        let author = commit.author.as_ref().map(|author| (author.job.clone(), author.sink.clone()));
-        let is_last = seen.insert((author, commit.change == Change::Overwrite));
-        is_last || !commit.files.is_empty() || commit.change == Change::RollBack
-    });
-    kept.reverse();
-    kept
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::commits::tests::{author, commit};
@@ -446,7 +486,8 @@ mod tests {
         ];
         let log = log(commits.clone());
         assert_eq!(log.visible(), ["d", "c", "a2"]);
-        assert_eq!(log.replaced_by(commits[1].author.as_ref().unwrap()), ["b", "a"]);
+        let replaced = log.replaced_by(commits[1].author.as_ref().unwrap());
+        assert_eq!(replaced.iter().map(|entry| entry.name).collect::<Vec<_>>(), ["b", "a"]);
     }
 
     #[test]

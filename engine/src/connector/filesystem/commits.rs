@@ -6,6 +6,9 @@ use crate::OperatorId;
 use crate::connector::CommitId;
 use crate::time::TimestampMs;
 
+/// The newest version of commits and packs. Version 2 adds [`Change::Replace`].
+pub(super) const VERSION: u64 = 2;
+
 /// A file of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct TableFile {
@@ -78,22 +81,30 @@ pub(super) enum Change {
     Append,
     /// Its files replace what was committed before.
     Overwrite,
+    /// Its files replace the files that it names as removed. The others stay.
+    Replace,
     /// It undoes what earlier generations of its author's sink commit after its author's epoch,
     /// whether that comes before or after it in the log.
     RollBack,
 }
 
 impl Change {
+    /// Tells whether INSERT OVERWRITE makes it.
+    pub(super) fn replaces(self) -> bool {
+        matches!(self, Self::Overwrite | Self::Replace)
+    }
+
     fn name(self) -> &'static str {
         match self {
             Self::Append => "append",
             Self::Overwrite => "overwrite",
+            Self::Replace => "replace",
             Self::RollBack => "roll back",
         }
     }
 
     fn of_name(name: &str) -> Option<Self> {
-        let all = [Self::Append, Self::Overwrite, Self::RollBack];
+        let all = [Self::Append, Self::Overwrite, Self::Replace, Self::RollBack];
         all.into_iter().find(|change| change.name() == name)
     }
 }
@@ -111,6 +122,11 @@ pub(super) struct Commit {
     pub(super) times: Option<Times>,
     /// Who had rolled back before it, where it replaces the table: with that, readers need no commit before it.
     pub(super) roll_backs: Option<Vec<Author>>,
+    /// The names of the files that a [`Change::Replace`] removes.
+    pub(super) removes: Vec<String>,
+    /// The number of an earlier commit whose files come after those of this one. An overwrite is
+    /// ordered before the rows that were appended while it ran, so that later upserts win.
+    pub(super) position: Option<u64>,
 }
 
 /// How far time was at a commit.
@@ -123,15 +139,20 @@ pub(super) struct Times {
 }
 
 impl Commit {
+    /// Makes a commit that adds files and removes none by name.
+    pub(super) fn new(author: Option<Author>, change: Change, files: Vec<TableFile>) -> Self {
+        let removes = Vec::new();
+        Self { author, change, files, times: None, roll_backs: None, removes, position: None }
+    }
+
     /// Makes the commit with which a job goes back to its author's epoch.
     pub(super) fn roll_back(author: Author) -> Self {
-        Self {
-            author: Some(author),
-            change: Change::RollBack,
-            files: Vec::new(),
-            times: None,
-            roll_backs: None,
-        }
+        Self::new(Some(author), Change::RollBack, Vec::new())
+    }
+
+    /// Returns the oldest version of the format that can hold it.
+    pub(super) fn version(&self) -> u64 {
+        if self.change == Change::Replace { 2 } else { 1 }
     }
 
     /// Tells whether this commit undoes another one.
@@ -148,6 +169,11 @@ impl Commit {
         let author = self.author.as_ref().map(Author::to_json);
         let files = self.files.iter().map(TableFile::to_json).collect::<Vec<_>>();
         let mut json = json!({ "author": author, "change": self.change.name(), "files": files });
+        json["version"] = self.version().into();
+        if self.change == Change::Replace {
+            json["removes"] = json!(self.removes);
+            json["position"] = json!(self.position);
+        }
         if let Some(Times { published_ms, reached_ms }) = self.times {
             json["times"] = json!({ "published_ms": published_ms, "reached_ms": reached_ms });
         }
@@ -168,7 +194,10 @@ impl Commit {
             Some(Times { published_ms, reached_ms: times.get("reached_ms")?.as_i64()? })
         });
         let roll_backs = value.get("roll_backs").and_then(Value::as_array);
+        let removes = value.get("removes").and_then(Value::as_array).into_iter().flatten();
         Some(Self {
+            removes: removes.map(|name| name.as_str().map(str::to_owned)).collect::<Option<_>>()?,
+            position: value.get("position").and_then(Value::as_u64),
             roll_backs: roll_backs.and_then(|all| all.iter().map(Author::of_json).collect()),
             times: times.flatten(),
             author,
@@ -189,7 +218,7 @@ pub(super) mod tests {
     pub(in super::super) fn commit(epoch: u64, change: Change, files: &[&str]) -> Commit {
         let file = |name: &&str| TableFile { name: (*name).to_owned(), rows: Some(1), bytes: 2 };
         let files = files.iter().map(file).collect();
-        Commit { author: Some(author(1, epoch)), change, files, times: None, roll_backs: None }
+        Commit::new(Some(author(1, epoch)), change, files)
     }
 
     #[test]
@@ -202,6 +231,9 @@ pub(super) mod tests {
         commit.author = None;
         commit.files[0].rows = None;
         commit.times = Some(Times { published_ms: 5, reached_ms: i64::MIN });
+        assert_eq!(Commit::of_json(&commit.to_json()), Some(commit.clone()));
+        let (removes, position) = (vec!["c".to_owned()], Some(7));
+        let commit = Commit { change: Change::Replace, removes, position, ..commit };
         assert_eq!(Commit::of_json(&commit.to_json()), Some(commit));
     }
 }

@@ -1,22 +1,23 @@
 //! Publishes what writers have staged: all of a checkpoint or nothing, and once.
 
+mod overwriting;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt};
-use object_store::ObjectMeta;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
-use serde_json::{Value, json};
 
 use super::commit_log::{CommitLog, LogEnd, Since, folders, pack};
 use super::commits::{Author, Change, Commit, TableFile, Times};
-use super::packs::FOLDER;
+use super::name_limits::check_length;
 use super::partition_commit::PartitionCommit;
 use super::place::{Place, is_hidden};
 use super::writer::{Ready, STAGING, Staged, join};
 use crate::connector::{CommitId, Committable};
+use crate::format::Format;
 use crate::time::{TimestampMs, Watermark};
-use crate::{Epoch, Error, Generation, OperatorId, Result};
+use crate::{Error, Generation, OperatorId, Result};
 
 /// How many files are moved at once.
 const MOVES_AT_ONCE: usize = 8;
@@ -25,8 +26,7 @@ const MOVES_AT_ONCE: usize = 8;
 pub(super) struct Committer<'a> {
     pub(super) place: &'a Place,
     pub(super) sink: OperatorId,
-    /// INSERT OVERWRITE: what the job writes appears, and replaces the table, when it ends.
-    pub(super) overwrite: bool,
+    pub(super) format: Format,
     /// What marks partitions, and when.
     pub(super) partitions: Option<&'a PartitionCommit>,
     /// The clock's time.
@@ -53,17 +53,14 @@ struct Partitions {
 }
 
 impl Committer<'_> {
-    /// Publishes the files of one checkpoint. `known` is what the commit before returned.
+    /// Appends the files of one checkpoint. `known` is what the commit before returned.
     pub(super) async fn commit(
         &self,
         known: Option<Known>,
         id: &CommitId,
         made_ready: &[Committable],
-    ) -> Result<Option<Known>> {
+    ) -> Result<Known> {
         let (staged, time) = self.made_ready(id, made_ready)?;
-        if self.overwrite {
-            return self.overwrite(id, staged).await.map(|()| None);
-        }
         let author = Author::new(id, self.sink);
         let mut known = match known {
             Some(known)
@@ -96,47 +93,7 @@ impl Committer<'_> {
         if id.last {
             self.clean_up(id).await?;
         }
-        Ok(Some(known))
-    }
-
-    /// Keeps the files of one checkpoint until the job ends, and replaces the table then.
-    async fn overwrite(&self, id: &CommitId, mut staged: Vec<Staged>) -> Result<()> {
-        self.hold(id, &staged).await?;
-        if !id.last {
-            return Ok(());
-        }
-        let author = Author::new(id, self.sink);
-        staged.extend(self.held(id).await?);
-        let mut log = CommitLog::list(self.place, Since::LastOverwrite).await?;
-        if !self.is_unpublished(id, &staged).await? {
-            log = CommitLog::list(self.place, Since::Beginning).await?;
-        }
-        let mut published = None;
-        if !log.end().contains(&author) {
-            self.begin(&mut log).await?;
-            let time = Some(TimestampMs::MAX);
-            let commit = self.put_in_place(author.clone(), Change::Overwrite, staged, time).await?;
-            published = log.publish(self.place, commit).await?;
-        }
-        if let Some(partitions) = self.partitions {
-            for folder in log.folders_of(&author) {
-                self.put_mark(&join(&self.place.path, &mark_in(folder, partitions))?).await?;
-            }
-        }
-        self.delete(log.replaced_by(&author)).await?;
-        self.pack(published).await;
-        self.clean_up(id).await
-    }
-
-    /// Tells whether it is certain, without a look at old commits, that neither this generation nor a later one has
-    /// replaced the table. This one would have moved its staged files; a later one would have left a list, which goes
-    /// only after those files.
-    async fn is_unpublished(&self, id: &CommitId, staged: &[Staged]) -> Result<bool> {
-        let Some(first) = staged.first() else { return Ok(false) };
-        let lists = self.held_lists(id).await?;
-        let mut makers = lists.keys().filter_map(|name| maker_of_held(name));
-        Ok(makers.all(|(generation, _)| generation <= id.generation)
-            && self.place.head(&join(&self.place.path, &first.name)?).await?.is_some())
+        Ok(known)
     }
 
     /// Finds out what there is before the first commit of a run.
@@ -191,11 +148,6 @@ impl Committer<'_> {
 
     /// Takes back what the job published after a checkpoint that it goes back to.
     pub(super) async fn roll_back(&self, id: &CommitId) -> Result<()> {
-        if self.overwrite {
-            // Nothing is published before the end, and the commit at the end leaves out what it
-            // does not go on from.
-            return Ok(());
-        }
         let author = Author::new(id, self.sink);
         let mut log = CommitLog::list(self.place, Since::Beginning).await?;
         self.begin(&mut log).await?;
@@ -217,8 +169,7 @@ impl Committer<'_> {
         let all = self.place.list(&self.place.path).await?;
         let files = all.into_iter().filter(|(name, _)| !is_hidden(name));
         let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
-        let files = files.collect();
-        Ok(Commit { author: None, change: Change::Append, files, times: None, roll_backs: None })
+        Ok(Commit::new(None, Change::Append, files.collect()))
     }
 
     /// Moves staged files to their places, and makes the commit that names them there.
@@ -236,7 +187,7 @@ impl Committer<'_> {
         let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
         let reached_ms = time.unwrap_or(TimestampMs::MIN);
         let times = follows_time.then_some(Times { published_ms: self.now_ms, reached_ms });
-        Ok(Commit { author: Some(author), change, files, times, roll_backs: None })
+        Ok(Commit { times, ..Commit::new(Some(author), change, files) })
     }
 
     /// Puts a mark into the partitions that are complete now: again into those that this commit
@@ -293,50 +244,10 @@ impl Committer<'_> {
         {
             return Ok(());
         }
+        // Checkpoints of earlier releases may have such a name. Trying again would not help.
+        check_length(self.place, &staged.file.name)?;
         let (from, to) = (self.place.display(&from), self.place.display(&to));
         Err(Error::storage(format!("move '{from}' to '{to}'"), error))
-    }
-
-    fn held_folder(&self, id: &CommitId) -> String {
-        format!("{}/_held/{}/{}", FOLDER, self.sink, id.job)
-    }
-
-    async fn held_lists(&self, id: &CommitId) -> Result<BTreeMap<String, ObjectMeta>> {
-        self.place.list(&join(&self.place.path, &self.held_folder(id))?).await
-    }
-
-    /// Names the list of what a commit holds back: by the generation that made it too, for what
-    /// one generation made may not be what the one that finishes goes on from.
-    fn held_name(&self, id: &CommitId) -> String {
-        format!("{}/{:020}-{:020}", self.held_folder(id), id.generation.0, id.epoch.0)
-    }
-
-    /// Keeps what a job made ready until it ends.
-    async fn hold(&self, id: &CommitId, staged: &[Staged]) -> Result<()> {
-        let path = join(&self.place.path, &self.held_name(id))?;
-        let staged = staged.iter().map(Staged::to_json).collect::<Vec<_>>();
-        let body = json!({ "staged": staged }).to_string();
-        let put = self.place.store.put(&path, body.into()).await;
-        let display = self.place.display(&path);
-        put.map(|_| ()).map_err(|error| Error::storage(format!("write '{display}'"), error))
-    }
-
-    /// Returns what the checkpoints made ready that this one goes on from.
-    async fn held(&self, id: &CommitId) -> Result<Vec<Staged>> {
-        let mut held = Vec::new();
-        for (name, meta) in self.held_lists(id).await? {
-            let Some((generation, epoch)) = maker_of_held(&name) else { continue };
-            let own = (generation, epoch) == (id.generation, id.epoch);
-            if own || !id.includes(generation, epoch) {
-                continue;
-            }
-            let bytes = self.place.get(&meta.location).await?;
-            held.extend(bytes.as_deref().and_then(parse_held).ok_or_else(|| {
-                let display = self.place.display(&meta.location);
-                Error::Invalid(format!("'{display}' is no list of staged files"))
-            })?);
-        }
-        Ok(held)
     }
 
     /// Removes what the job leaves behind: lists of held files, and staged files of attempts that
@@ -344,11 +255,7 @@ impl Committer<'_> {
     /// master that was taken for dead.
     async fn clean_up(&self, id: &CommitId) -> Result<()> {
         self.delete(self.staged_before(id, (Generation(id.generation.0 + 1), 0)).await?).await?;
-        let mut names: Vec<_> = self.held_lists(id).await?.into_keys().collect();
-        names.retain(|name| {
-            maker_of_held(name).is_none_or(|(generation, _)| generation <= id.generation)
-        });
-        self.delete(names).await
+        self.delete_records(id).await
     }
 
     /// Returns the names of the files that attempts of the job before this one have staged.
@@ -375,17 +282,6 @@ impl Committer<'_> {
 /// Names the file that marks a partition.
 fn mark_in(folder: &str, partitions: &PartitionCommit) -> String {
     format!("{folder}/{}", partitions.success_file)
-}
-
-/// Returns which generation made a list of held files, and for which checkpoint.
-fn maker_of_held(name: &str) -> Option<(Generation, Epoch)> {
-    let (generation, epoch) = name.rsplit('/').next()?.split_once('-')?;
-    Some((Generation(generation.parse().ok()?), Epoch(epoch.parse().ok()?)))
-}
-
-fn parse_held(bytes: &[u8]) -> Option<Vec<Staged>> {
-    let value: Value = serde_json::from_slice(bytes).ok()?;
-    value.get("staged")?.as_array()?.iter().map(Staged::of_json).collect()
 }
 
 /// A generation, and the number of the attempt within it.

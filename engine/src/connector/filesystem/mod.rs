@@ -17,8 +17,13 @@ mod layout_tests;
 mod log_watch;
 #[cfg(test)]
 mod log_watch_tests;
+mod name_limits;
 mod options;
 mod overlap;
+mod overwrite;
+#[cfg(test)]
+mod overwrite_tests;
+mod ownership;
 mod packs;
 #[cfg(test)]
 mod parquet_tests;
@@ -48,12 +53,14 @@ mod source;
 #[cfg(test)]
 mod source_tests;
 mod spool;
+mod system_data;
 mod tail;
 #[cfg(test)]
 mod testing;
 mod text_content;
 mod text_pieces;
 mod text_reader;
+mod version;
 mod watch;
 #[cfg(test)]
 mod watch_tests;
@@ -62,7 +69,9 @@ mod writer;
 pub use conditions::enforces;
 pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, comes_once};
 pub use overlap::overlap;
+pub use overwrite::{OverwriteClause, TargetRead};
 pub use partition_commit::{PREFIXES, awaits_watermark};
+pub use partitioner::partition_folder;
 pub use pattern::Pattern;
 pub use sink::FilesystemSink;
 pub use source::FilesystemSource;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::partition_commit::PartitionCommit;
 use super::place::{FILE, parts};
-use super::rolling;
+use super::{overwrite, rolling};
 use crate::connector::registry::suggest;
 use crate::format::{Compression, CsvStyle, Format};
 use crate::storage::Input;
@@ -42,6 +42,7 @@ pub const OPTIONS: &[&str] = &[
     "sink.rolling-policy.file-size",
     "sink.rolling-policy.rollover-interval",
     "sink.rolling-policy.check-interval",
+    overwrite::MODE,
     "sink.partition-commit.policy.kind",
     "sink.partition-commit.success-file.name",
     "sink.partition-commit.trigger",
@@ -167,6 +168,7 @@ impl Options {
                     .to_owned(),
             ));
         }
+        overwrite::is_dynamic(options)?;
         let monitor = rolling::duration(options, "source.monitor-interval")?;
         let follow = boolean(options, "source.follow")?.unwrap_or(false);
         if follow && format == Format::Parquet {

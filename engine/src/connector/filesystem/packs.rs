@@ -16,6 +16,8 @@ use std::time::Duration;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
+use super::commits::{Change, Commit};
+
 /// The folder of the commits.
 pub(super) const FOLDER: &str = "_commits";
 /// The length of a number in a name.
@@ -107,6 +109,13 @@ pub(super) fn cover(files: &BTreeSet<Numbers>, next: u64) -> Vec<Numbers> {
     cover
 }
 
+/// Returns the first commit of each range that a cover from number `next` on leaves out.
+pub(super) fn gaps(cover: &[Numbers], next: u64) -> Vec<Numbers> {
+    let expected = std::iter::once(next).chain(cover.iter().map(|file| file.last + 1));
+    let gaps = expected.zip(cover).filter(|(expected, file)| file.first > *expected);
+    gaps.map(|(expected, _)| Numbers::one(expected)).collect()
+}
+
 /// Tells whether one of the files has a commit.
 pub(super) fn holds(files: &BTreeSet<Numbers>, number: u64) -> bool {
     holder(files, number).is_some()
@@ -132,6 +141,36 @@ pub(super) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     };
     let replaced = numbered().filter(|(_, numbers)| is_replaced(*numbers));
     replaced.map(|(file, _)| file.location.clone()).collect()
+}
+
+/// Leaves out of a pack what is no part of the table any more: files that were replaced or taken back,
+/// and commits without any, unless they are their author's last.
+pub(super) fn without_effectless(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
+    let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
+    let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);
+    let roll_backs: Vec<Commit> = roll_backs.map(|(_, commit)| commit.clone()).collect();
+    let removed: BTreeSet<String> =
+        commits.iter().flat_map(|(_, commit)| commit.removes.clone()).collect();
+    for (index, (_, commit)) in commits.iter_mut().enumerate() {
+        commit.files.retain(|file| !removed.contains(&file.name));
+        let is_undone = roll_backs.iter().any(|roll_back| roll_back.undoes(commit));
+        if is_undone || overwritten.is_some_and(|overwritten| index < overwritten) {
+            (commit.files, commit.removes) = (Vec::new(), Vec::new());
+        }
+    }
+    let mut seen = BTreeSet::new();
+    let mut kept: Vec<_> = commits.into_iter().rev().collect();
+    kept.retain(|(_, commit)| {
+        let author = commit.author.as_ref().map(|author| (author.job.clone(), author.sink.clone()));
+        let is_last =
+            seen.insert((author, commit.change.replaces(), commit.change == Change::Overwrite));
+        is_last
+            || !commit.files.is_empty()
+            || !commit.removes.is_empty()
+            || commit.change == Change::RollBack
+    });
+    kept.reverse();
+    kept
 }
 
 #[cfg(test)]
@@ -182,6 +221,8 @@ mod tests {
         assert_eq!(cover(&files, 110), rest);
         assert!(cover(&files, 113).is_empty());
         assert_eq!(cover(&[Numbers::one(7)].into(), 0), [Numbers::one(7)]);
+        assert!(gaps(&cover(&files, 93), 93).is_empty());
+        assert_eq!(gaps(&[numbers(10, 19), Numbers::one(21)], 9), [9, 20].map(Numbers::one));
     }
 
     #[test]

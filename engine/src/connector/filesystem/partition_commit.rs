@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::name_limits::is_portable;
 use super::options::wrong;
 use super::partition;
 use super::partition_time::{self, Pattern};
@@ -113,6 +114,9 @@ impl PartitionCommit {
         if partition_by.is_empty() {
             let message = format!("option '{KIND}' needs PARTITIONED BY");
             return Err(Error::Invalid(message));
+        }
+        if !is_portable(&self.success_file) {
+            return Err(wrong(NAME, &self.success_file, "a short, plain file name"));
         }
         let Trigger::PartitionTime { pattern: Some(pattern), .. } = &self.trigger else {
             return Ok(());

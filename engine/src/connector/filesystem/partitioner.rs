@@ -100,16 +100,26 @@ impl Partitioner {
     fn folder(&self, texts: &[ArrayRef], row: usize) -> Result<String, ArrowError> {
         let mut folders = Vec::with_capacity(texts.len());
         for (values, column) in texts.iter().zip(&self.names) {
-            let text = if values.is_null(row) {
-                None
-            } else {
-                let formatter = ArrayFormatter::try_new(values, &FormatOptions::new())?;
-                Some(formatter.value(row).to_string())
-            };
-            folders.push(partition::folder(column, text.as_deref()));
+            folders.push(folder_of_text(column, values, row)?);
         }
         Ok(folders.join("/"))
     }
+}
+
+/// Returns the folder of a partition column that has the first of `values`, as in `day=2024-01-31`.
+///
+/// # Errors
+/// `Compute` if the value cannot be written as text.
+pub fn partition_folder(column: &str, values: &ArrayRef) -> Result<String> {
+    column_as_text(values).and_then(|texts| folder_of_text(column, &texts, 0)).map_err(failed)
+}
+
+fn folder_of_text(column: &str, texts: &ArrayRef, row: usize) -> Result<String, ArrowError> {
+    if texts.is_null(row) {
+        return Ok(partition::folder(column, None));
+    }
+    let formatter = ArrayFormatter::try_new(texts, &FormatOptions::new())?;
+    Ok(partition::folder(column, Some(&formatter.value(row).to_string())))
 }
 
 fn failed(error: ArrowError) -> Error {

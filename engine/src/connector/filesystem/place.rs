@@ -14,11 +14,15 @@ use super::commit_log::{CommitLog, Since};
 use super::packs::Numbers;
 use super::partition::unescape;
 use super::pattern::Pattern;
+use super::system_data::{SystemData, is_system_data, is_system_directory};
+use super::writer::join;
 use crate::storage::Storage;
 use crate::{Error, Result};
 
 /// The scheme of files of the machine.
 pub(super) const FILE: &str = "file";
+/// The scheme of files of the cluster.
+pub(super) const SDFS: &str = "sdfs";
 /// How many files are deleted at once.
 const DELETES_AT_ONCE: usize = 8;
 
@@ -43,10 +47,33 @@ impl fmt::Debug for Place {
 impl Place {
     /// Finds the store of a URL. In those of files `%20` and its like stand for what they do in
     /// URLs.
+    ///
+    /// # Errors
+    /// `Invalid` if the URL is malformed or leads into system data.
     pub(super) fn resolve(url: &str, storage: &Storage) -> Result<Self> {
         let (scheme, literal, pattern) = parts(url);
         let (store, path) = storage.resolve(&format!("{scheme}://{literal}"))?;
+        if is_system_data(scheme, &path) {
+            return Err(Error::Invalid(format!(
+                "path '{url}' is reserved for system data, which no table can read or write: \
+                 choose another path"
+            )));
+        }
         Ok(Self { store, path, pattern, scheme: scheme.to_owned(), url: url.to_owned() })
+    }
+
+    /// Tells whether it is a directory that the cluster fills with its own data.
+    pub(super) fn is_system_directory(&self) -> bool {
+        is_system_directory(&self.scheme, &self.path)
+    }
+
+    /// Returns the directories above this one, the root first.
+    pub(super) fn ancestors(&self) -> Vec<Self> {
+        let ancestor = |depth: usize| {
+            let path: Path = self.path.parts().take(depth).collect();
+            Self { url: self.display(&path), path, pattern: None, ..self.clone() }
+        };
+        (0..self.path.parts().count()).map(ancestor).collect()
     }
 
     /// Returns the path as people know it.
@@ -119,7 +146,7 @@ impl Place {
         {
             return Ok(Ok(vec![file]));
         }
-        let mut all = self.list_all(&self.path).await?;
+        let (mut all, system) = self.list_user_files(&self.path).await?;
         let is_commit =
             |file: &ObjectMeta| Numbers::of_name(self.relative(&file.location)).is_some();
         if self.pattern.is_none() && all.iter().any(is_commit) {
@@ -127,10 +154,26 @@ impl Place {
             if let Some(gone) = log.read_on(self, all.keys(), Since::LastOverwrite).await? {
                 return Ok(Err(gone));
             }
-            return Ok(commit_files(log, &all));
+            return Ok(self.committed_files(log, &all, &system));
         }
         all.retain(|file| self.holds(self.relative(&file.location)));
         Ok(Ok(all))
+    }
+
+    /// Finds the files of the commits, or one that is missing. The first commit of a table that
+    /// release 0.1.0 created may name system data, which is left out.
+    fn committed_files(
+        &self,
+        log: &CommitLog,
+        all: &BTreeMap<String, ObjectMeta>,
+        system: &SystemData,
+    ) -> Result<Vec<ObjectMeta>, String> {
+        let is_system = |name: &str| join(&self.path, name).is_ok_and(|it| system.contains(&it));
+        let find = |name: &str| match all.get(name) {
+            Some(file) => Some(Ok(file.clone())),
+            None => (!is_system(name)).then(|| Err(name.to_owned())),
+        };
+        log.visible().into_iter().filter_map(find).collect()
     }
 
     fn holds(&self, name: &str) -> bool {
@@ -147,6 +190,9 @@ impl Place {
         };
         let message = match &self.pattern {
             Some(_) => format!("no file matches '{url}', {}", self.wildcard()),
+            None if self.is_system_directory() => {
+                format!("'{url}' has no files other than system data, which no table can read")
+            }
             None if is_file && url.contains('%') => format!(
                 "'{url}' is neither a file nor a directory with files: it stands for '{}', and a \
                     '%' that is part of a name is written %25",
@@ -271,9 +317,25 @@ impl Place {
         }
     }
 
-    /// Lists the files below a directory by their names relative to the table.
+    /// Lists the files below a directory by their names relative to the table, without system data.
     pub(super) async fn list(&self, path: &Path) -> Result<BTreeMap<String, ObjectMeta>> {
-        Ok(self.by_name(self.list_all(path).await?))
+        Ok(self.by_name(self.list_user_files(path).await?.0))
+    }
+
+    /// Lists all files below the table's directory, and tells which of them are system data.
+    pub(super) async fn list_with_system_data(
+        &self,
+    ) -> Result<(BTreeMap<String, ObjectMeta>, SystemData)> {
+        let files = self.list_all(&self.path).await?;
+        let system = SystemData::among(&self.scheme, &files);
+        Ok((self.by_name(files), system))
+    }
+
+    async fn list_user_files(&self, path: &Path) -> Result<(Vec<ObjectMeta>, SystemData)> {
+        let mut files = self.list_all(path).await?;
+        let system = SystemData::among(&self.scheme, &files);
+        files.retain(|file| !system.contains(&file.location));
+        Ok((files, system))
     }
 
     fn by_name(&self, files: Vec<ObjectMeta>) -> BTreeMap<String, ObjectMeta> {
@@ -296,15 +358,6 @@ pub(super) fn parts(url: &str) -> (&str, String, Option<Pattern>) {
         }
         (literal, pattern) => (scheme, literal, pattern),
     }
-}
-
-/// Finds the files of the commits, or one that is missing.
-fn commit_files(
-    log: &CommitLog,
-    all: &BTreeMap<String, ObjectMeta>,
-) -> Result<Vec<ObjectMeta>, String> {
-    let visible = log.visible();
-    visible.into_iter().map(|name| all.get(name).cloned().ok_or_else(|| name.to_owned())).collect()
 }
 
 /// Tells whether a file, or a folder that it is in, is no part of the table.

@@ -1,5 +1,6 @@
 //! A table of files in a directory of its own, for tests.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
@@ -56,9 +57,20 @@ impl Table {
         id: u64,
         overwrite: bool,
     ) -> FilesystemSink {
+        self.sink_with(context, id, overwrite, BTreeMap::new())
+    }
+
+    /// Makes a sink that has options besides the table's.
+    pub(super) fn sink_with(
+        &self,
+        context: &ConnectorContext,
+        id: u64,
+        overwrite: bool,
+        more: BTreeMap<String, String>,
+    ) -> FilesystemSink {
         let target = SinkTarget::Connector {
             connector: "filesystem".to_owned(),
-            options: self.options.iter().cloned().collect(),
+            options: self.options.iter().cloned().chain(more).collect(),
             overwrite,
             partition_by: self.partition_by.clone(),
             primary_key: Vec::new(),

@@ -12,12 +12,14 @@ use object_store::path::Path;
 use serde_json::{Value, json};
 
 use super::commits::TableFile;
+use super::name_limits::{check_length, check_not_a_file};
 use super::options::Options;
 use super::part::{Content, Part};
 use super::partition_commit::{PartitionCommit, check_folder};
 use super::partitioner::Partitioner;
 use super::place::Place;
 use super::spool::Spool;
+use super::version::check_version;
 use crate::batch::Batch;
 use crate::connector::{Committable, SinkWriter};
 use crate::format::{Compression, Encoder};
@@ -26,6 +28,8 @@ use crate::{Epoch, Error, Result};
 
 /// The folder of files that have not been committed.
 pub(super) const STAGING: &str = "_staging";
+/// The version of committables.
+const VERSION: u64 = 1;
 /// How much a writer holds in memory of all its open files, at most. Beyond it they wait on the disk of the
 /// machine, half of it at a time: less memory means more ways to the disk, and smaller row groups.
 const HELD_BYTES_MAX: u64 = 32 << 20;
@@ -57,10 +61,6 @@ impl Staged {
             file: TableFile::of_json(value.get("becomes")?)?,
         })
     }
-
-    fn to_committable(&self) -> Committable {
-        Committable(self.to_json().to_string())
-    }
 }
 
 /// What a writer makes ready.
@@ -73,17 +73,19 @@ pub(super) enum Ready {
 
 impl Ready {
     fn to_committable(&self) -> Committable {
-        match self {
-            Self::File(staged) => staged.to_committable(),
-            Self::Time(time) => {
-                let ms = time.map(|Watermark(ms)| ms);
-                Committable(json!({ "watermark": ms }).to_string())
-            }
-        }
+        let mut json = match self {
+            Self::File(staged) => staged.to_json(),
+            Self::Time(time) => json!({ "watermark": time.map(|Watermark(ms)| ms) }),
+        };
+        json["version"] = VERSION.into();
+        Committable(json.to_string())
     }
 
     pub(super) fn parse(committable: &Committable) -> Result<Self> {
         let value: Option<Value> = serde_json::from_str(&committable.0).ok();
+        if let Some(value) = &value {
+            check_version(value, VERSION, "the checkpoint's record of a staged file")?;
+        }
         let time = || match value.as_ref()?.get("watermark")? {
             Value::Null => Some(None),
             ms => ms.as_i64().map(|ms| Some(Watermark(ms))),
@@ -169,6 +171,7 @@ impl TableWriter {
             if !self.parts.contains_key(folder) {
                 check_folder(self.options.commit.as_ref(), folder)?;
                 let part = self.begin(folder)?;
+                check_not_a_file(&self.place, folder).await?;
                 self.parts.insert(folder.clone(), part);
             }
         }
@@ -248,6 +251,10 @@ impl TableWriter {
         let display = self.place.display(&path);
         let content = Content::new(store, path, display);
         let name = format!("{folder}{slash}part-{writer}-{number}.{extension}");
+        check_length(&self.place, &name)?;
+        if let Some(commit) = &self.options.commit {
+            check_length(&self.place, &format!("{folder}/{}", commit.success_file))?;
+        }
         Ok(Part::new(self.clock.instant(), staged, name, encoder, content))
     }
 
@@ -293,7 +300,8 @@ impl SinkWriter for TableWriter {
         self.write_gathered().await?;
         self.close(self.parts.keys().cloned().collect()).await?;
         let closed = std::mem::take(&mut self.closed);
-        let mut ready: Vec<_> = closed.iter().map(Staged::to_committable).collect();
+        let mut ready: Vec<_> =
+            closed.into_iter().map(|file| Ready::File(file).to_committable()).collect();
         if self.options.commit.as_ref().is_some_and(PartitionCommit::follows_time) {
             ready.push(Ready::Time(watermark).to_committable());
         }
