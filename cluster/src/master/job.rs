@@ -68,6 +68,8 @@ struct Seen {
     cut_off: BTreeSet<WorkerId>,
     /// Whether there is no worker that it could run on.
     lacks_workers: bool,
+    /// Warnings of its commits that the client has not been sent.
+    commit_warnings: Vec<String>,
     /// How often it was started again.
     restarts: usize,
     /// Why the last times, oldest first.
@@ -230,6 +232,17 @@ impl Job {
             _ = saved.changed() => Ok(saved.borrow().clone()),
             _ = self.ended() => Err(refused("has ended before it could be saved")),
         }
+    }
+
+    /// Logs a warning of a commit and keeps it for the client.
+    pub(super) fn warn_of_commit(&self, warning: String) {
+        tracing::info!(target: EVENTS, job_id = %self.id, warning, "commit has a warning");
+        self.seen().commit_warnings.push(warning);
+    }
+
+    /// Returns the warnings of commits since the last call.
+    pub(super) fn take_commit_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.seen().commit_warnings)
     }
 
     /// Makes known where a savepoint is.

@@ -346,6 +346,9 @@ impl ScriptRun {
         if plan.query.is_some() {
             return send(events, Event::RowsFinished(RowsFinished {})).await;
         }
+        for warning in job.take_commit_warnings() {
+            send(events, Event::Warning(warning)).await?;
+        }
         let tables = plan.inserts.join(", ");
         let rows_out = job.progress().rows_out;
         send(events, Event::Message(format!("INSERT {rows_out} INTO {tables}"))).await

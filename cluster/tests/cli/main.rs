@@ -16,6 +16,7 @@ mod masters;
 mod members;
 mod monitor;
 mod nexmark;
+mod overwrite;
 mod prompt;
 mod proxy;
 mod quorum;

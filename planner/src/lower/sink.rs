@@ -8,6 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::connector::SinkMode;
+use rainstorm_engine::connector::filesystem::OverwriteClause;
 use rainstorm_engine::graph::{
     BatchQuery, ChangelogMode, LimitSpec, OperatorSpec, SinkSpec, SinkTarget, SourceSpec,
 };
@@ -29,10 +30,10 @@ impl Lowering<'_> {
         &mut self,
         plan: &LogicalPlan,
         table: &TableDefinition,
-        overwrite: bool,
+        overwrite: Option<&OverwriteClause>,
         (results, first_rows): (Results, Option<LimitSpec>),
     ) -> Result<()> {
-        let mode = self.sink_mode(table, overwrite)?;
+        let mode = self.sink_mode(table, overwrite.is_some())?;
         let (input, derived) = self.root(plan, results, first_rows)?;
         let changelog = derived.properties.changes;
         if first_rows.is_some() && changelog == ChangelogMode::Retract {
@@ -78,9 +79,9 @@ impl Lowering<'_> {
         &mut self,
         query: &Arc<BatchQuery>,
         table: &TableDefinition,
-        overwrite: bool,
+        overwrite: Option<&OverwriteClause>,
     ) -> Result<()> {
-        self.sink_mode(table, overwrite)?;
+        self.sink_mode(table, overwrite.is_some())?;
         let schema = Arc::clone(query.plan.schema().inner());
         let source = self.flow.add(FlowNode {
             kind: FlowKind::Source(Box::new(SourceSpec {
@@ -189,7 +190,7 @@ impl Lowering<'_> {
     fn add_changelog(
         &mut self,
         lines: &TableDefinition,
-        overwrite: bool,
+        overwrite: Option<&OverwriteClause>,
         key: Option<Vec<usize>>,
         port: Port,
         parallelism: usize,
@@ -229,15 +230,18 @@ fn takes(table: &TableDefinition) -> Result<Option<SinkMode>> {
 }
 
 /// Returns the sink of a table that takes insertions.
-fn sink_of(table: &TableDefinition, overwrite: bool) -> SinkSpec {
-    let options = table_options(table);
+fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
+    let mut options = table_options(table);
+    if let Some(clause) = overwrite {
+        clause.add_to(&mut options.options);
+    }
     SinkSpec {
         id: OperatorId(0),
         table: table.name.clone(),
         target: SinkTarget::Connector {
             connector: table.connector.clone(),
-            options: table.options.clone(),
-            overwrite,
+            options: options.options,
+            overwrite: overwrite.is_some(),
             partition_by: options.partition_by,
             primary_key: options.primary_key,
         },

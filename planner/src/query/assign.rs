@@ -1,11 +1,16 @@
 //! A query's columns as a table takes them.
 
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::compute::can_cast_types;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Schema};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
 use datafusion::execution::FunctionRegistry;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Volatility, lit};
+use rainstorm_engine::connector::filesystem::partition_folder;
 use rainstorm_engine::function::{ASSIGN, renamed};
 use sqlparser::ast::{Expr as SqlExpr, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
@@ -16,6 +21,7 @@ use crate::catalog::{Column, TableDefinition};
 use crate::coerce::{by_position, is_ambiguous, renamed_to, same_shape, typed_expression};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
+use crate::lower::physical;
 use crate::session::QueryContext;
 use crate::statement::Insert;
 use crate::types::{type_sql, with_declared_digits};
@@ -91,6 +97,48 @@ pub(super) fn to_table(
         .project(exprs)
         .and_then(LogicalPlanBuilder::build)
         .map_err(|error| from_datafusion(&error, span))
+}
+
+/// Returns the folders that the PARTITION clause of an INSERT OVERWRITE names, one for each column.
+///
+/// # Errors
+/// `InvalidStatement` if a value is not constant, and the error of a value that does not fit its column.
+pub(super) fn overwritten_partition(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    insert: &Insert,
+) -> Result<Vec<String>, SqlErrors> {
+    let mut folders = Vec::new();
+    for column in table.physical_columns().filter(|_| insert.overwrite) {
+        let given = insert.partition.iter().find(|(name, _)| name.value == column.name);
+        let Some((name, written)) = given else { continue };
+        let (value, from) = constant(context, written)?;
+        let varies = |part: &Expr| {
+            Ok(matches!(part, Expr::ScalarFunction(call)
+                if call.func.signature().volatility != Volatility::Immutable))
+        };
+        if value.exists(varies).unwrap_or(true) {
+            let message = format!("the value of '{}' in PARTITION must be a constant", column.name);
+            let help = "select the value in the query, and set the table's option \
+                        'sink.partition-overwrite-mode' = 'dynamic'";
+            let error = SqlError::at(SqlErrorCode::InvalidStatement, name.span, message);
+            return Err(error.with_help(help).into());
+        }
+        let value = assigned(context, value, &from, column, table)
+            .and_then(|value| evaluate(&value))
+            .map_err(|error| from_datafusion(&error, name.span))?;
+        let folder = partition_folder(&column.name, &value)
+            .map_err(|error| SqlError::at(SqlErrorCode::Type, name.span, error.to_string()))?;
+        folders.push(folder);
+    }
+    Ok(folders)
+}
+
+/// Computes an expression without columns, as an array of one value.
+fn evaluate(value: &Expr) -> Result<ArrayRef, DataFusionError> {
+    let one_row = RecordBatchOptions::new().with_row_count(Some(1));
+    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one_row)?;
+    physical(value, &DFSchema::empty())?.evaluate(&row)?.into_array(1)
 }
 
 /// Makes a value what a column takes.

@@ -6,6 +6,7 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
 use rainstorm_engine::connector::comes_once;
+use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
 use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
 use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
 use sqlparser::ast::Query;
@@ -35,6 +36,8 @@ use crate::stream::{Results, derive};
 pub(crate) struct BoundInsert {
     table: Arc<TableDefinition>,
     overwrite: bool,
+    /// The folders that the PARTITION clause of an overwrite names.
+    partition: Vec<String>,
     /// The rows; their columns are the table's physical ones.
     rows: Planned<StreamRows, BatchPlan>,
     /// The tables that are read, also through views.
@@ -75,6 +78,7 @@ impl BoundInsert {
         let bound = super::system::bind(context, &insert.source, follows).map_err(place)?;
         let inputs = Inputs::of(&bound).map_err(place)?;
         let reads = tables_of(&bound).map_err(place)?;
+        let partition = assign::overwritten_partition(context, table, &insert)?;
         let assigned = |bound, engine| {
             let prepared = prepare(bound, engine, context.functions).map_err(place)?;
             let typed = coerce(prepared.clone(), context).map_err(place)?;
@@ -85,6 +89,7 @@ impl BoundInsert {
         let made = |rows| Self {
             table: Arc::clone(table),
             overwrite: insert.overwrite,
+            partition: partition.clone(),
             rows,
             reads: reads.clone(),
             source: insert.source.as_ref().clone(),
@@ -150,6 +155,18 @@ impl BoundInsert {
     pub(crate) fn waits_for(&self, before: &Self) -> bool {
         let replaces = self.overwrite || before.overwrite;
         self.reads_of(before).is_some() || (replaces && overlap(&self.table, &before.table))
+    }
+
+    /// Returns what the sink must know if it is an INSERT OVERWRITE.
+    fn overwrite_clause(&self) -> Option<OverwriteClause> {
+        let is_batch = matches!(self.rows, Planned::Batch(_));
+        let sources = self.reads.iter().filter(|source| overlap(source, &self.table));
+        let reads =
+            sources.map(|source| TargetRead::of(&source.options, &self.table.options, is_batch));
+        self.overwrite.then(|| OverwriteClause {
+            partition: self.partition.clone(),
+            read: reads.max().unwrap_or_default(),
+        })
     }
 
     /// Returns the rows' plan and what is asked of them.
@@ -238,7 +255,8 @@ pub(super) fn job(
     let mut lowering = lowering.taking(share);
     for insert in inserts {
         lowering.at(insert.span);
-        let (table, overwrite) = (&insert.table, insert.overwrite);
+        let clause = insert.overwrite_clause();
+        let (table, overwrite) = (&insert.table, clause.as_ref());
         let lowered = match &insert.rows {
             Planned::Stream(StreamRows { plan, results, first_rows }) => {
                 lowering.insert(plan, table, overwrite, (*results, *first_rows))

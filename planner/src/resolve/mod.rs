@@ -160,12 +160,6 @@ impl<'a> Resolver<'a> {
 
     /// Reports what cannot be said in PARTITION (…).
     fn insert_partition(&mut self, insert: &Insert, partitioned_by: &[String]) {
-        let Some((first, _)) = insert.partition.first() else { return };
-        if insert.overwrite {
-            let message = "INSERT OVERWRITE of one PARTITION is not supported";
-            let error = SqlError::at(SqlErrorCode::Unsupported, first.span, message);
-            self.errors.push(error.with_help("INSERT OVERWRITE replaces the whole table"));
-        }
         for (name, _) in &insert.partition {
             let is_known = |known: &String| known.eq_ignore_ascii_case(&name.value);
             if !partitioned_by.iter().any(is_known) {

@@ -75,7 +75,10 @@ impl Preparation {
                 let saved = restore::read_savepoint(&*self.runner.node.files, path).await?;
                 at(restore::savepoint(&self.graph, path, saved)?)
             }
-            None => Prepared { splits: self.list_splits().await?, ..Prepared::default() },
+            None => {
+                let splits = self.tables.snapshot_during(&self.graph, || self.list_splits());
+                Prepared { splits: splits.await?, ..Prepared::default() }
+            }
         })
     }
 

@@ -29,6 +29,11 @@ impl Driver {
         let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
         self.storing.spawn(async move {
             let (held, mut prepared) = preparation.prepare(last.as_ref()).await?;
+            if prepared.restored.is_none() {
+                let name = &preparation.config.job;
+                let name = held.as_ref().map_or_else(|| name.clone(), |it| it.head.writes_as(name));
+                preparation.tables.start(&preparation.graph, &name, prepared.generation).await?;
+            }
             prepared.homes = preparation.homes(&prepared);
             let runner = preparation.runner;
             if last.is_some()
@@ -113,6 +118,9 @@ impl Driver {
         let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
         self.storing.spawn(async move {
             tables.publish(&graph, &id, &committables).await?;
+            for warning in tables.take_warnings(&graph).await? {
+                job.warn_of_commit(warning);
+            }
             // Whoever starts from it need not publish anything.
             if let Some(savepoint) = savepoint {
                 job.saved(savepoint);

@@ -5,25 +5,32 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rainstorm_engine::connector::ConnectorContext;
-use rainstorm_engine::connector::{self, CommitId, Committable, SinkRef};
+use rainstorm_engine::connector::{self, CommitId, Committable, SinkRef, TableSnapshot};
 use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget};
-use rainstorm_engine::{ErrorKind, OperatorId, Result};
+use rainstorm_engine::{ErrorKind, Generation, JobId, OperatorId, Result};
 
 /// How often a commit that failed is repeated before the job fails.
 const COMMIT_RETRIES_MAX: u32 = 3;
 /// How much longer each pause before that is than the one before.
 const COMMIT_PAUSE: Duration = Duration::from_millis(200);
+/// How often the sources are listed if a table that the job overwrites changes meanwhile.
+const LISTINGS_MAX: u32 = 8;
+
+/// The snapshots of the tables that a job overwrites, by sink.
+type Snapshots = BTreeMap<OperatorId, TableSnapshot>;
 
 /// The sinks of a job that are tables. They remember from one commit to the next what they know of
 /// their table.
 pub(super) struct Tables {
     connectors: ConnectorContext,
     sinks: Mutex<BTreeMap<OperatorId, SinkRef>>,
+    /// The snapshots from before and after the sources were listed, until the sinks get them.
+    snapshots: Mutex<(Snapshots, Snapshots)>,
 }
 
 impl Tables {
     pub(super) fn new(connectors: ConnectorContext) -> Self {
-        Self { connectors, sinks: Mutex::default() }
+        Self { connectors, sinks: Mutex::default(), snapshots: Mutex::default() }
     }
 
     fn get(&self, spec: &SinkSpec) -> Result<SinkRef> {
@@ -34,6 +41,65 @@ impl Tables {
         let sink = connector::sink(spec, &self.connectors)?;
         sinks.insert(spec.id, Arc::clone(&sink));
         Ok(sink)
+    }
+
+    /// Lists the splits of a new job's sources, and takes snapshots of the tables that it overwrites
+    /// as they are during that listing.
+    pub(super) async fn snapshot_during<T, F: Future<Output = Result<T>>>(
+        &self,
+        graph: &JobGraph,
+        list_splits: impl Fn() -> F,
+    ) -> Result<T> {
+        let mut before = self.snapshot(graph).await?;
+        let mut listings = 0;
+        loop {
+            let splits = list_splits().await?;
+            listings += 1;
+            let after =
+                if before.is_empty() { Snapshots::new() } else { self.snapshot(graph).await? };
+            if before == after || listings == LISTINGS_MAX {
+                *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner) = (before, after);
+                return Ok(splits);
+            }
+            before = after;
+        }
+    }
+
+    async fn snapshot(&self, graph: &JobGraph) -> Result<Snapshots> {
+        let mut snapshots = Snapshots::new();
+        for spec in tables(graph) {
+            if let Some(snapshot) = self.get(spec)?.snapshot().await? {
+                snapshots.insert(spec.id, snapshot);
+            }
+        }
+        Ok(snapshots)
+    }
+
+    /// Gives the sinks those snapshots, for the generation that runs from the beginning.
+    pub(super) async fn start(
+        &self,
+        graph: &JobGraph,
+        job: &JobId,
+        generation: Generation,
+    ) -> Result<()> {
+        let (mut before, after) =
+            std::mem::take(&mut *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner));
+        for spec in tables(graph) {
+            if let Some(snapshot) = before.remove(&spec.id) {
+                let is_exact = after.get(&spec.id) == Some(&snapshot);
+                self.get(spec)?.start(job, generation, snapshot, is_exact).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns what the sinks have to tell the user about their commits since the last call.
+    pub(super) async fn take_warnings(&self, graph: &JobGraph) -> Result<Vec<String>> {
+        let mut warnings = Vec::new();
+        for spec in tables(graph) {
+            warnings.extend(self.get(spec)?.take_warnings().await);
+        }
+        Ok(warnings)
     }
 
     /// Has the sinks publish what they made ready: all of them where the commit is the last.
