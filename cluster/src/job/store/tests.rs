@@ -38,6 +38,7 @@ fn manifest(generation: u64, epoch: u64) -> Manifest {
         sources: BTreeMap::new(),
         sinks: BTreeMap::new(),
         tables: BTreeMap::new(),
+        query: None,
     }
 }
 
