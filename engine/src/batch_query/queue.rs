@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use crate::Result;
+use crate::connector::filesystem::FilesystemSource;
 use crate::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitReader};
 
 /// A table's splits, each whole or in pieces.
@@ -22,13 +23,16 @@ struct Rest {
 
 impl Queue {
     /// Starts with all splits, for so many readers. Where the order of rows shows, a split is read by
-    /// one of them.
+    /// one of them, and a single reader takes files in the order in which they were committed.
     pub(super) fn new(
         source: &SourceRef,
-        splits: Vec<Split>,
+        mut splits: Vec<Split>,
         readers: usize,
         in_order: bool,
     ) -> Self {
+        if in_order && readers == 1 {
+            splits.sort_by_cached_key(FilesystemSource::rank_of);
+        }
         let is_shared = readers > 1 && !in_order;
         let divisible = is_shared.then(|| Arc::clone(source).divisible()).flatten();
         let size = PieceSize { readers, bytes: PieceSize::BYTES };

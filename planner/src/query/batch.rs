@@ -18,7 +18,7 @@ use rainstorm_engine::connector::comes_once;
 use rainstorm_engine::graph::{BatchQuery, SourceSpec};
 use sqlparser::tokenizer::Span;
 
-use super::constants;
+use super::{arrival, constants};
 use crate::analysis::{enforces, source_options};
 use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
@@ -48,13 +48,15 @@ impl BatchPlan {
             guarded(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
         let optimized = without_empty_relations(optimized)?.rewrite_up(leaves::of_node)?.data;
         let filtered = with_filters_at_sources(constants::hidden(optimized)?)?;
-        let parallelism = settings.parallelism().unwrap_or(1);
+        let is_serial = arrival::depends_on_arrival(&plan)?;
+        let parallelism = if is_serial { 1 } else { settings.parallelism().unwrap_or(1) };
         let query = Arc::new(BatchQuery { plan: with_sources(filtered)?.into(), parallelism });
         Ok(Self { plan, query })
     }
 }
 
 /// Takes away watermarks and times to live: nothing waits or expires where all rows are there.
+/// Rows do not arrive over time either, so aggregates that depend on their order get an explicit one.
 ///
 /// # Errors
 /// None of its own.
@@ -66,7 +68,7 @@ pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
             None => Transformed::no(node),
         })
     })?;
-    without.data.recompute_schema()
+    arrival::order_by_position(without.data.recompute_schema()?)
 }
 
 /// Names what several expressions compute alike as it is written, and not by DataFusion's numbers:

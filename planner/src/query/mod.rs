@@ -1,5 +1,6 @@
 //! From queries to jobs.
 
+mod arrival;
 mod assign;
 mod batch;
 mod constants;
@@ -64,7 +65,7 @@ fn select(
     let place = |error: DataFusionError| from_datafusion_in_query(&error, context, query);
     let mode = context.session.settings.runtime_mode();
     let bound = system::bind(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
-    let inputs = Inputs::of(&bound).map_err(place)?;
+    let inputs = Inputs::of(&bound).map_err(place)?.for_select();
     let stream = |share| {
         let plan = typed(bound.clone(), Engine::Streams, context).map_err(place)?;
         select_job(context, plan, query, share)

@@ -6,6 +6,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Window};
 use rainstorm_engine::connector::comes_once;
 use sqlparser::tokenizer::Span;
 
+use super::arrival::calls_over_changelogs;
 use crate::analysis::describe;
 use crate::bind::counts_copies;
 use crate::catalog::CatalogTable;
@@ -32,6 +33,10 @@ pub(super) struct Inputs {
     pub(super) are_files: bool,
     /// Whether it has parts that cost streams much more than batch.
     suits_batch: bool,
+    /// Whether a table is a pipe or standard input.
+    reads_pipe: bool,
+    /// Aggregates that depend on the order of a bounded changelog's rows, which only batch keeps.
+    ordered_calls: Vec<String>,
 }
 
 impl Inputs {
@@ -40,14 +45,21 @@ impl Inputs {
     /// # Errors
     /// Options of tables that are wrong.
     pub(super) fn of(plan: &LogicalPlan) -> DataFusionResult<Self> {
-        let mut inputs = Self { endless: None, are_files: true, suits_batch: false };
+        let mut inputs = Self {
+            endless: None,
+            are_files: true,
+            suits_batch: false,
+            reads_pipe: false,
+            ordered_calls: Vec::new(),
+        };
         plan.apply_with_subqueries(|node| {
             inputs.suits_batch |= suits_batch(node)?;
             match node {
                 LogicalPlan::TableScan(scan) => match CatalogTable::definition_of(&scan.source) {
                     Some(table) => {
-                        inputs.are_files &= table.connector == "filesystem"
-                            && !comes_once(&table.connector, &table.options);
+                        let is_pipe = comes_once(&table.connector, &table.options);
+                        inputs.reads_pipe |= is_pipe;
+                        inputs.are_files &= table.connector == "filesystem" && !is_pipe;
 
                         if !describe(table)?.bounded {
                             inputs.are_files = false;
@@ -63,7 +75,20 @@ impl Inputs {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
+        if inputs.endless.is_none() {
+            inputs.ordered_calls = calls_over_changelogs(plan)?;
+        }
         Ok(inputs)
+    }
+
+    /// Tells whether FIRST_VALUE or LAST_VALUE picks a row of a bounded changelog by its position.
+    fn picks_by_position(&self) -> bool {
+        self.ordered_calls.iter().any(|name| name == "first_value" || name == "last_value")
+    }
+
+    /// Prefers streaming for a SELECT over a pipe: batch has no rows to show while the pipe is open.
+    pub(super) fn for_select(self) -> Self {
+        Self { suits_batch: self.suits_batch && !self.reads_pipe, ..self }
     }
 }
 
@@ -107,6 +132,11 @@ pub(super) fn choose<S, B>(
     batch: impl FnOnce() -> Result<B, SqlErrors>,
 ) -> Result<Planned<S, B>, SqlErrors> {
     match (mode, &inputs.endless) {
+        // A stream accepts these only if the changelog's rows come all at its end, in no order.
+        (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Share::All) {
+            Ok(streamed) => Ok(batch().map_or(Planned::Stream(streamed), Planned::Batch)),
+            Err(refused) => Err(with_way_out(refused, inputs, batch)),
+        },
         (RuntimeMode::Streaming, _) | (RuntimeMode::Automatic, Some(_)) => stream(Share::All)
             .map(Planned::Stream)
             .map_err(|refused| with_way_out(refused, inputs, batch)),
@@ -123,7 +153,7 @@ pub(super) fn choose<S, B>(
             planned => planned.map(Planned::Batch),
         },
         (RuntimeMode::Automatic, None) => {
-            if !inputs.suits_batch {
+            if !inputs.suits_batch && inputs.ordered_calls.is_empty() {
                 match stream(Share::Best) {
                     Err(refused) if is_unsupported(&refused) => {}
                     planned => return planned.map(Planned::Stream),

@@ -202,6 +202,14 @@ impl Source for FilesystemSource {
     }
 }
 
+impl FilesystemSource {
+    /// Returns the rank of a split's file in its table: by commit, or by name without a commit log.
+    /// Splits of other sources have no rank.
+    pub(crate) fn rank_of(split: &Split) -> Option<i64> {
+        Position::parse(&split.position).ok().map(|position| position.rank)
+    }
+}
+
 #[async_trait]
 impl Divisible for FilesystemSource {
     async fn pieces(&self, split: &Split, size: PieceSize) -> Result<Box<dyn Pieces>> {

@@ -1,0 +1,214 @@
+//! The order in which batch mode passes rows to aggregates that depend on it.
+//!
+//! `LAST_VALUE(v)` without ORDER BY means the row that a stream would receive last. DataFusion has
+//! no such order: it reads files in parallel, and the rows of a changelog come out of a hash table
+//! or a sort. So the rows of a changelog carry the position of their line to the aggregate:
+//!
+//! ```text
+//! Aggregate: LAST_VALUE(v)               Aggregate: LAST_VALUE(v ORDER BY position)
+//!   rows of the changelog         =>       rows of the changelog, with position
+//! ```
+//!
+//! Any other query with such an aggregate runs in one partition, which reads files in order.
+
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::error::Result;
+use datafusion::functions_aggregate::sum::sum_udaf;
+use datafusion::functions_window::expr_fn::row_number;
+use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
+use datafusion::logical_expr::{
+    Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, TableScan, ident, lit,
+};
+use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, ORDER_COLUMNS};
+
+use crate::bind::counts_copies;
+use crate::catalog::{CatalogTable, TableDefinition, undeclared};
+use crate::stream::unaliased;
+use crate::visit::Rewrite;
+
+/// Aggregates whose result depends on the order of their input.
+const ORDER_DEPENDENT: [&str; 5] =
+    ["first_value", "last_value", "nth_value", "array_agg", "string_agg"];
+/// The columns that carry the position of a row's line: the values of [`ORDER_COLUMNS`].
+const POSITION: [&str; 3] = ["position of the file", "position by name", "position of the line"];
+const WEIGHT: &str = "weight of the line";
+const COPIES: &str = "copies that stand";
+const LATER_COPIES: &str = "copies from this line on";
+
+/// Orders the input of order-dependent aggregates over changelogs by the position of the lines.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn order_by_position(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let rewritten = plan.rewrite_up(|node| match &node {
+        LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(needs_order) => {
+            Ok(ordered(aggregate)?.map_or_else(|| Transformed::no(node), Transformed::yes))
+        }
+        _ => Ok(Transformed::no(node)),
+    })?;
+    Ok(rewritten.data)
+}
+
+/// Tells whether an aggregate of the plan depends on the order in which its input is read.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn depends_on_arrival(plan: &LogicalPlan) -> Result<bool> {
+    let walked = plan.apply_with_subqueries(|node| match node {
+        LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(needs_order) => {
+            Ok(TreeNodeRecursion::Stop)
+        }
+        _ => Ok(TreeNodeRecursion::Continue),
+    })?;
+    Ok(walked == TreeNodeRecursion::Stop)
+}
+
+/// Returns the names of the aggregates that [`order_by_position`] orders.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn calls_over_changelogs(plan: &LogicalPlan) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::Aggregate(aggregate) = node
+            && aggregate.aggr_expr.iter().any(needs_order)
+            && with_position(&aggregate.input)?.is_some()
+        {
+            let calls = aggregate.aggr_expr.iter().filter(|expr| needs_order(expr));
+            names.extend(calls.filter_map(call_of).map(|call| call.func.name().to_owned()));
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(names)
+}
+
+fn call_of(expr: &Expr) -> Option<&AggregateFunction> {
+    match unaliased(expr) {
+        Expr::AggregateFunction(call) => Some(call),
+        _ => None,
+    }
+}
+
+fn needs_order(expr: &Expr) -> bool {
+    call_of(expr).is_some_and(|AggregateFunction { func, params }| {
+        ORDER_DEPENDENT.contains(&func.name()) && params.order_by.is_empty() && !params.distinct
+    })
+}
+
+/// Returns the aggregation with ORDER BY in its calls, if its rows come from a changelog.
+fn ordered(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
+    let Some(input) = with_position(&aggregate.input)? else { return Ok(None) };
+    let order_by: Vec<_> = position(&input)?.into_iter().map(|it| it.sort(true, true)).collect();
+    // DataFusion refuses two calls that each need the input sorted in their own way.
+    let needs_sort = |call: &AggregateFunction| call.func.order_sensitivity().hard_requires();
+    let mut calls = aggregate.aggr_expr.iter().filter_map(call_of);
+    let is_sorted = calls.any(|call| needs_sort(call) && !call.params.order_by.is_empty());
+    let with_order = |expr: &Expr| match call_of(expr) {
+        Some(call) if needs_order(expr) && !(is_sorted && needs_sort(call)) => {
+            let mut call = call.clone();
+            call.params.order_by.clone_from(&order_by);
+            Expr::AggregateFunction(call).alias(expr.qualified_name().1)
+        }
+        _ => expr.clone(),
+    };
+    let calls = aggregate.aggr_expr.iter().map(with_order).collect();
+    let ordered = Aggregate::try_new(Arc::new(input), aggregate.group_expr.clone(), calls)?;
+    Ok(Some(LogicalPlan::Aggregate(ordered)))
+}
+
+fn position(plan: &LogicalPlan) -> Result<Vec<Expr>> {
+    let column = |name: &&str| plan.schema().qualified_field_with_unqualified_name(name);
+    POSITION.iter().map(|name| column(name).map(Expr::from)).collect()
+}
+
+fn has_position(plan: &LogicalPlan) -> bool {
+    POSITION.iter().any(|name| plan.schema().has_column_with_unqualified_name(name))
+}
+
+/// Returns the plan with the [`POSITION`] columns added, if each of its rows comes from a line of a
+/// changelog. A join has the position of its first input that has one.
+fn with_position(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    if has_position(plan) {
+        return Ok(None);
+    }
+    match plan {
+        LogicalPlan::TableScan(scan) => {
+            let table = CatalogTable::definition_of(&scan.source);
+            let has_upserts = table.is_some_and(|table| table.has_upserts());
+            has_upserts.then(|| lines_with_position(plan.clone(), Vec::new())).transpose()
+        }
+        LogicalPlan::Unnest(_) => standing_rows(plan),
+        LogicalPlan::Projection(projection) => {
+            let Some(input) = with_position(&projection.input)? else { return Ok(None) };
+            let columns = [projection.expr.clone(), position(&input)?].concat();
+            LogicalPlanBuilder::from(input).project(columns)?.build().map(Some)
+        }
+        LogicalPlan::Filter(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Window(_)
+        | LogicalPlan::Join(_) => {
+            for (index, input) in plan.inputs().into_iter().enumerate() {
+                let Some(input) = with_position(input)? else { continue };
+                let mut inputs: Vec<_> = plan.inputs().into_iter().cloned().collect();
+                inputs[index] = input;
+                return Ok(
+                    Some(plan.with_new_exprs(plan.expressions(), inputs)?).filter(has_position)
+                );
+            }
+            Ok(None)
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Adds `more` and the [`POSITION`] columns to a scan that ends with the [`ORDER_COLUMNS`].
+fn lines_with_position(scan: LogicalPlan, more: Vec<Expr>) -> Result<LogicalPlan> {
+    let columns: Vec<Expr> = scan.schema().iter().map(Expr::from).collect();
+    let order = &columns[columns.len() - ORDER_COLUMNS.len()..];
+    let position = order.iter().zip(POSITION).map(|(column, name)| column.clone().alias(name));
+    let columns = columns.iter().cloned().chain(more).chain(position);
+    LogicalPlanBuilder::from(scan).project(columns)?.build()
+}
+
+/// Replaces the plan that repeats each row of a changelog by the sum of its weights. A retraction
+/// removes the oldest copy of its row, so the insertions that stand are the last ones.
+fn standing_rows(copies: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    // Below the Unnest are a Projection, a Filter and the sum.
+    let sum = std::iter::successors(Some(copies), |plan| plan.inputs().pop()).nth(3);
+    let Some(LogicalPlan::Aggregate(sum)) = sum else { return Ok(None) };
+    let (LogicalPlan::TableScan(scan), true) = (&*sum.input, counts_copies(sum)) else {
+        return Ok(None);
+    };
+    let weight = sum.aggr_expr.first().and_then(call_of).and_then(|call| call.params.args.first());
+    let (Some(weight), Some(table)) = (weight, CatalogTable::definition_of(&scan.source)) else {
+        return Ok(None);
+    };
+    let lines =
+        lines_with_position(ordered_scan(scan, table)?, vec![weight.clone().alias(WEIGHT)])?;
+    let row = &sum.group_expr;
+    let total = Expr::from(WindowFunction::new(sum_udaf(), vec![ident(WEIGHT)]));
+    let newest_first = POSITION.iter().map(|name| ident(*name).sort(false, false)).collect();
+    let later = row_number().partition_by(row.clone()).order_by(newest_first).build()?;
+    LogicalPlanBuilder::from(lines)
+        .window([total.partition_by(row.clone()).build()?.alias(COPIES)])?
+        .filter(ident(WEIGHT).gt(lit(0_i64)))?
+        .window([later.alias(LATER_COPIES)])?
+        .filter(ident(LATER_COPIES).lt_eq(ident(COPIES)))?
+        .project(row.iter().cloned().chain(POSITION.map(ident)))?
+        .build()
+        .map(Some)
+}
+
+/// Scans the lines of a changelog with the [`ORDER_COLUMNS`], which sources supply for upserts.
+fn ordered_scan(scan: &TableScan, lines: &TableDefinition) -> Result<LogicalPlan> {
+    let mut lines = lines.clone();
+    lines.options.insert(CHANGELOG_MODE.to_owned(), "upsert".to_owned());
+    let order =
+        ORDER_COLUMNS.into_iter().zip([DataType::Int64, DataType::Utf8View, DataType::Int64]);
+    lines.columns.extend(order.map(|(name, kind)| undeclared(name, kind)));
+    let source = Arc::new(CatalogTable::new(Arc::new(lines)));
+    LogicalPlanBuilder::scan(scan.table_name.clone(), source, None)?.build()
+}
