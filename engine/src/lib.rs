@@ -25,12 +25,14 @@
 //! - [`storage`]: where files are, by URL scheme
 //! - [`function`]: scalar functions of Flink's that DataFusion lacks
 //! - [`wording`]: how types, expressions and failures are told
+//! - [`escape`]: makes untrusted text safe to show on a terminal
 
 pub mod batch;
 pub mod batch_query;
 mod blocking;
 pub mod connector;
 mod error;
+pub mod escape;
 pub mod format;
 pub mod function;
 pub mod graph;

@@ -99,6 +99,8 @@ pub struct QueryOutput {
     pub offset: usize,
     /// LIMIT, applied after OFFSET.
     pub limit: Option<usize>,
+    /// Whether the query reads a pipe or standard input, which may stay open indefinitely.
+    pub reads_pipe: bool,
 }
 
 /// One column of an ORDER BY.

@@ -8,6 +8,7 @@ use arrow::array::{AsArray, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use rainstorm_engine::connector::print;
+use rainstorm_engine::escape;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
@@ -23,9 +24,6 @@ use super::progress::ProgressLine;
 use super::reach::Reached;
 use super::sql_errors;
 use crate::deadline::Connection;
-
-/// The name of the column that tells whether a row is inserted or taken back.
-const WEIGHT_COLUMN: &str = "__weight";
 
 /// How statements ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -226,6 +224,7 @@ pub(crate) async fn execute(
 ) -> Outcome {
     let text = request.text.clone();
     let mut operation = interrupt.begin();
+    let grace = interrupt.delay_exit();
     let Reached { client, address, .. } = reached;
     let work = async {
         let mut events = match client.execute(request).await {
@@ -240,6 +239,11 @@ pub(crate) async fn execute(
         () = operation.interrupted() => Ok(Outcome::Cancelled),
     };
     screen.progress.clear();
+    if matches!(outcome, Ok(Outcome::Cancelled)) {
+        // Ctrl-C may have ended the program that reads the output. The jobs are cancelled anyway.
+        let _ = screen.finish_partial_rows();
+    }
+    drop(grace);
     screen.writer = None;
     screen.out.abandon();
     match outcome {
@@ -288,6 +292,10 @@ async fn follow(
 ) -> io::Result<Outcome> {
     loop {
         let next = match screen.waits() {
+            Some(Duration::ZERO) => {
+                screen.show_gathered()?;
+                continue;
+            }
             // Rows by which a table is laid out are shown when others are late.
             Some(patience) => {
                 let next = tokio::time::timeout(patience, events.message()).await;
@@ -379,10 +387,10 @@ impl Screen {
 
     fn start_rows(&mut self, started: RowsStarted) -> io::Result<()> {
         let (schema, _) = read_ipc(&started.schema)?;
-        self.out.begin(started.bounded && self.format == Format::Table);
+        self.out.begin(started.bounded && !started.reads_pipe && self.format == Format::Table);
         let width = self.out.width();
         let writer = RowWriter::new(self.format, started, schema, width, self.records);
-        self.writer = Some(writer.map_err(io::Error::other)?);
+        self.writer = Some(writer.map_err(io::Error::other)?.with_preview(&self.out));
         Ok(())
     }
 
@@ -393,7 +401,7 @@ impl Screen {
             self.progress.clear();
         }
         for batch in batches {
-            let (rows, weights) = split_weights(batch)?;
+            let (rows, weights) = split_weights(batch, writer.columns())?;
             writer.push(rows, weights.as_ref(), &mut self.out)?;
         }
         Ok(())
@@ -407,7 +415,7 @@ impl Screen {
     fn show_gathered(&mut self) -> io::Result<()> {
         self.progress.clear();
         match &mut self.writer {
-            Some(writer) => writer.show_gathered(&mut io::stdout().lock()),
+            Some(writer) => self.out.unpaged(|out| writer.show_gathered(out)),
             None => Ok(()),
         }
     }
@@ -415,10 +423,22 @@ impl Screen {
     fn finish_rows(&mut self) -> io::Result<()> {
         self.progress.clear();
         if let Some(writer) = self.writer.take() {
+            if writer.previews_changes() {
+                complain("note: the input has ended; these are the final rows\n");
+            }
             writer.finish(&mut self.out)?;
             self.out.end()?;
         }
         Ok(())
+    }
+
+    /// Prints the rows that a cancelled query has computed from a pipe.
+    fn finish_partial_rows(&mut self) -> io::Result<()> {
+        let Some(writer) = self.writer.take_if(|writer| writer.waits_for_pipe()) else {
+            return Ok(());
+        };
+        complain("note: the input has not ended; these rows are a partial result\n");
+        writer.finish(&mut self.out).map(drop)
     }
 }
 
@@ -429,14 +449,16 @@ fn read_ipc(bytes: &[u8]) -> io::Result<(SchemaRef, Vec<RecordBatch>)> {
     Ok((schema, batches))
 }
 
-fn split_weights(batch: RecordBatch) -> io::Result<(RecordBatch, Option<Int8Array>)> {
-    let last = batch.num_columns().saturating_sub(1);
-    let schema = batch.schema();
-    if schema.fields().last().is_none_or(|field| field.name() != WEIGHT_COLUMN) {
+/// Splits off the weights, which follow the announced `columns` if rows may be retracted.
+fn split_weights(
+    batch: RecordBatch,
+    columns: usize,
+) -> io::Result<(RecordBatch, Option<Int8Array>)> {
+    if batch.num_columns() <= columns {
         return Ok((batch, None));
     }
-    let weights = batch.column(last).as_primitive_opt::<Int8Type>().cloned();
-    let rows = batch.project(&(0..last).collect::<Vec<_>>()).map_err(io::Error::other)?;
+    let weights = batch.column(columns).as_primitive_opt::<Int8Type>().cloned();
+    let rows = batch.project(&(0..columns).collect::<Vec<_>>()).map_err(io::Error::other)?;
     Ok((rows, weights))
 }
 
@@ -463,9 +485,9 @@ fn explain(failed: &Failed, name: &str, text: &str) -> String {
     drawn
 }
 
-/// Writes to standard error. Where that is closed, there is nobody to tell.
+/// Writes to standard error, with control characters escaped. A closed standard error is ignored.
 pub(crate) fn complain(text: &str) {
-    let _ = io::stderr().lock().write_all(text.as_bytes());
+    let _ = io::stderr().lock().write_all(escape::text(text).as_bytes());
 }
 
 #[cfg(test)]

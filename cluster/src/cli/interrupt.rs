@@ -14,6 +14,8 @@ use super::terminal;
 
 /// Time in which signals to end are the same one.
 const ONE_WISH: Duration = Duration::from_millis(100);
+/// The longest time for which [`Interrupt::delay_exit`] holds back a second Ctrl-C.
+const EXIT_DELAY: Duration = Duration::from_secs(2);
 
 /// Listens for the user's wish to stop. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -27,6 +29,8 @@ pub(crate) struct Interrupt {
     ended: Arc<AtomicBool>,
     /// The presses that an operation has heard of.
     heard: Arc<AtomicU64>,
+    /// Has a receiver for each [`Self::delay_exit`] that is in force.
+    exit_delays: watch::Sender<()>,
 }
 
 impl Interrupt {
@@ -44,12 +48,18 @@ impl Interrupt {
             stays: Arc::new(AtomicBool::new(false)),
             ended: Arc::new(AtomicBool::new(false)),
             heard: Arc::default(),
+            exit_delays: watch::Sender::new(()),
         };
         let pressed = interrupt.clone();
         tokio::spawn(async move {
             loop {
                 tokio::select! {
-                    _ = interrupts.recv() => pressed.press(),
+                    _ = interrupts.recv() => {
+                        if pressed.current.load(Ordering::Relaxed) > 0 {
+                            let _ = tokio::time::timeout(EXIT_DELAY, pressed.exit_delays.closed()).await;
+                        }
+                        pressed.press();
+                    }
                     _ = terminations.recv() => {
                         pressed.ended.store(true, Ordering::Relaxed);
                         pressed.count(false);
@@ -67,7 +77,8 @@ impl Interrupt {
     #[cfg(test)]
     pub(crate) fn deaf() -> Self {
         let (current, stays, ended) = (Arc::default(), Arc::default(), Arc::default());
-        Self { presses: watch::Sender::new(0), current, stays, ended, heard: Arc::default() }
+        let (presses, exit_delays) = (watch::Sender::new(0), watch::Sender::new(()));
+        Self { presses, current, stays, ended, heard: Arc::default(), exit_delays }
     }
 
     /// Does what Ctrl-C does where the terminal sends it as a key.
@@ -82,6 +93,12 @@ impl Interrupt {
             std::process::exit(130);
         }
         self.presses.send_modify(|presses| *presses += 1);
+    }
+
+    /// Briefly holds back a second SIGINT until the returned value is dropped, so that the first one
+    /// can print its output. `timeout -s INT` sends two signals at once.
+    pub(crate) fn delay_exit(&self) -> watch::Receiver<()> {
+        self.exit_delays.subscribe()
     }
 
     /// Keeps the program alive however often Ctrl-C is pressed while it has a prompt to go back to.

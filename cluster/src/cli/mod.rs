@@ -8,13 +8,14 @@
 //! - `reach`: finds or starts the cluster that a command talks to
 //! - `terminal`, `type_ahead`: keys that are pressed while statements run
 //! - `execute`: runs statements there and shows what comes back
-//! - `output`, `progress`, `sql_errors`: how that looks
+//! - `output`, `progress`, `sql_errors`, `log_fields`: how that looks
 
 mod args;
 mod command;
 mod error;
 mod execute;
 mod interrupt;
+mod log_fields;
 mod output;
 mod progress;
 mod reach;
@@ -135,6 +136,7 @@ fn log() {
     let shown = EnvFilter::try_from_env("RAINSTORM_LOG");
     let shown = shown.unwrap_or_else(|_| format!("warn,{EVENTS}=off").into());
     let to_stderr = tracing_subscriber::fmt::layer()
+        .fmt_fields(log_fields::EscapedFields)
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr)
         .with_filter(shown);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use rainstorm_engine::escape;
 use rainstorm_proto::client::Progress;
 
 /// Shows progress where standard error is a terminal, and nothing elsewhere.
@@ -59,7 +60,7 @@ impl ProgressLine {
 
     fn draw(&mut self, line: &str) {
         let width = terminal_size::terminal_size().map_or(80, |(width, _)| usize::from(width.0));
-        let line = line.chars().take(width.saturating_sub(1)).collect::<String>();
+        let line = escape::line(line).chars().take(width.saturating_sub(1)).collect::<String>();
         // Where standard error is closed, there is nobody to show it to.
         let _ = write!(io::stderr().lock(), "\r\x1b[K{line}");
         self.shown = true;

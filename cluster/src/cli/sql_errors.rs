@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use rainstorm_engine::escape;
 use rainstorm_proto::client::SqlError;
 use unicode_width::UnicodeWidthStr;
 
@@ -61,7 +62,7 @@ fn draw_place(drawn: &mut String, error: &SqlError, name: &str, line: &str, widt
 }
 
 fn blank(character: char) -> String {
-    " ".repeat(character.to_string().width())
+    " ".repeat(escape::line(&character.to_string()).width())
 }
 
 #[cfg(test)]

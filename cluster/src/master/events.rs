@@ -105,6 +105,7 @@ pub(super) fn rows_started(
             .as_ref()
             .map(|key| UpsertKey { columns: key.iter().map(|column| *column as u32).collect() });
         started.offset = query.offset as u64;
+        started.reads_pipe = query.reads_pipe;
         started.limit = query.limit.map(|limit| limit as u64);
     }
     Ok(Event::RowsStarted(started))

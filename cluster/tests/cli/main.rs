@@ -26,6 +26,7 @@ mod ring_faults;
 mod scripts;
 mod statements;
 mod tables;
+mod terminal;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

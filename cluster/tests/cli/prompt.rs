@@ -12,7 +12,7 @@ use crate::rainstorm;
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The program at a terminal of 80 columns.
-struct Prompt {
+pub(crate) struct Prompt {
     child: Child,
     keys: ChildStdin,
     screen: ChildStdout,
@@ -27,8 +27,12 @@ impl Prompt {
     /// Starts it with variables of its environment, as a shell takes them.
     fn start(directory: &Path, variables: &str) -> Self {
         let program = env!("CARGO_BIN_EXE_rainstorm");
-        let shell =
-            format!("stty rows 24 cols 80; {variables} '{program}'; stty -a; echo status $?");
+        Self::of_shell(directory, &format!("{variables} '{program}'; stty -a"))
+    }
+
+    /// Starts a shell command at the terminal.
+    pub(crate) fn of_shell(directory: &Path, command: &str) -> Self {
+        let shell = format!("stty rows 24 cols 80; {command}; echo status $?");
         let mut command = Command::new("script");
         command.args(["-q", "-e", "-c", &shell, "/dev/null"]).current_dir(directory);
         command.env_remove("COLUMNS").env_remove("RAINSTORM_MASTER").env_remove("PAGER");
@@ -39,12 +43,12 @@ impl Prompt {
         Self { child, keys, screen, seen: String::new() }
     }
 
-    async fn press(&mut self, keys: &str) {
+    pub(crate) async fn press(&mut self, keys: &str) {
         self.keys.write_all(keys.as_bytes()).await.unwrap();
     }
 
     /// Answers the program as a terminal does until it has written `text`.
-    async fn shows(&mut self, text: &str) {
+    pub(crate) async fn shows(&mut self, text: &str) {
         let waited = tokio::time::timeout(PATIENCE, self.reads(text)).await;
         assert!(waited.is_ok(), "{text} does not come after\n{}", self.seen);
     }
@@ -64,7 +68,7 @@ impl Prompt {
         }
     }
 
-    async fn ends(mut self) -> String {
+    pub(crate) async fn ends(mut self) -> String {
         self.shows("status 0").await;
         self.child.wait().await.unwrap();
         self.seen

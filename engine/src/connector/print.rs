@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use super::{CommitId, Committable, Sink, SinkWriter};
 use crate::batch::Batch;
 use crate::time::Watermark;
-use crate::{Epoch, Error, Result, RowKind, row_kinds};
+use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};
 
 /// The options of the connector.
 pub const OPTIONS: &[&str] = &["print-identifier", "standard-error"];
@@ -157,14 +157,14 @@ impl SinkWriter for PrintWriter {
 impl PrintWriter {
     fn format(&self, rows: &RecordBatch, kinds: &[RowKind]) -> Result<String, ArrowError> {
         let row_values = Values::of_batch(rows)?;
-        let mut text = self.start.to_owned();
+        let mut text = String::new();
         for (row, kind) in kinds.iter().enumerate() {
             text.push_str(&self.prefix);
             text.push_str(kind.symbol());
             row_values.write(row, &mut text)?;
             text.push('\n');
         }
-        Ok(text)
+        Ok(format!("{}{}", self.start, escape::text(&text)))
     }
 }
 
@@ -249,6 +249,12 @@ mod tests {
     async fn an_identifier_begins_each_line() {
         let text = printed(&[("print-identifier", "out")]).await;
         assert!(text.lines().all(|line| line.starts_with("out> ")), "{text}");
+    }
+
+    #[tokio::test]
+    async fn control_characters_are_escaped() {
+        let text = printed(&[("print-identifier", "\x1b[2J")]).await;
+        assert!(text.starts_with("\\u{1b}[2J> +I[1, abc"), "{text}");
     }
 
     #[test]

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::logical_expr::LogicalPlan;
+use rainstorm_engine::connector::comes_once;
 use rainstorm_engine::graph::ChangelogMode;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
@@ -213,6 +214,7 @@ fn select_job(
             return Err(fail(needs_an_end(output.order_by.is_empty())));
         }
         let (offset, limit) = if is_limited { (0, None) } else { (output.offset, output.limit) };
+        let mut sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let query = QueryOutput {
             schema: Arc::clone(plan.schema().inner()),
             visible: output.visible,
@@ -221,6 +223,7 @@ fn select_job(
             order_by: output.order_by,
             offset,
             limit,
+            reads_pipe: sources.any(|source| comes_once(&source.connector, &source.options)),
         };
         let name = context.session.settings.job_name().map(str::to_owned);
         let inserts = Vec::new();

@@ -99,6 +99,7 @@ fn tell(job: &Job, format: Format) -> Result<()> {
         let times =
             if job.restarts == 1 { "once".to_owned() } else { format!("{} times", job.restarts) };
         let causes = job.restart_causes.join("\n  ");
+        let causes = rainstorm_engine::escape::text(&causes);
         text.extend(format!("started again {times}, lately for:\n  {causes}\n").bytes());
     }
     text.extend(show_batch(&checkpoints(job).map_err(failed)?, format)?);

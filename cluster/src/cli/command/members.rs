@@ -1,6 +1,5 @@
 //! `rainstorm members`, `drain` and `maintenance`.
 
-use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +12,10 @@ use rainstorm_proto::client::{DrainMemberRequest, MaintainMemberRequest};
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
 
-use super::watch::CLEAR;
 use crate::cli::Context;
 use crate::cli::args::{Drain, Maintenance, Members};
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::{Format, show_batch, write_pages, write_results};
+use crate::cli::output::{Format, show_batch, write_pages, write_results, write_screen};
 use crate::cli::reach::{add_admin_states, reach_any, reach_running};
 use crate::deadline::Connection;
 use crate::membership::table_of_members;
@@ -33,7 +31,6 @@ pub(crate) async fn members(members: &Members, context: &Context) -> Result<()> 
         let list = operation.or_interrupted(list(&mut node, context)).await?;
         return write_pages(&text_of(&list, members.format)?);
     }
-    let clears = members.format == Format::Table && std::io::stdout().is_terminal();
     let mut shown = Vec::new();
     loop {
         let next = tokio::select! {
@@ -47,9 +44,11 @@ pub(crate) async fn members(members: &Members, context: &Context) -> Result<()> 
             list.iter().map(timeless).collect()
         };
         if without_times(&next) != without_times(&shown) {
-            let mut text = if clears { CLEAR.as_bytes().to_vec() } else { Vec::new() };
-            text.extend(text_of(&next, members.format)?);
-            write_results(&text)?;
+            let text = text_of(&next, members.format)?;
+            match members.format {
+                Format::Table => write_screen(&String::from_utf8_lossy(&text))?,
+                _ => write_results(&text)?,
+            }
             shown = next;
         }
         tokio::select! {

@@ -11,7 +11,7 @@ use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 use crate::cli::Context;
 use crate::cli::args::Jobs;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::write_results;
+use crate::cli::output::write_screen;
 use crate::cli::reach::reach_running;
 use crate::master::late_rows::explain;
 use crate::monitor::summary::{by_stage, percent, short, total_ns};
@@ -20,8 +20,6 @@ use crate::monitor::summary::{by_stage, percent, short, total_ns};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a job stays on the screen after its end, in milliseconds.
 const ENDED_MS: i64 = 60_000;
-/// Empties a terminal's screen and goes to its first place.
-pub(super) const CLEAR: &str = "\x1b[H\x1b[2J";
 /// Places for the name of an operator.
 const NAME_WIDTH: usize = 25;
 /// The columns with their widths. Those that do not fit are left out, from the right.
@@ -63,9 +61,7 @@ async fn show(arguments: &Jobs, context: &Context) -> Result<()> {
                 let size = size.map(|(width, height)| (width.0.into(), height.0.into()));
                 let size = size.unwrap_or((usize::MAX, usize::MAX));
                 let text = screen(&jobs, &before, SystemClock.now_ms(), size);
-                write_results(
-                    format!("{}{text}", if is_terminal { CLEAR } else { "" }).as_bytes(),
-                )?;
+                write_screen(&text)?;
                 before = jobs;
             }
             // Another master may lead by now.

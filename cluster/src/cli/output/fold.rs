@@ -10,7 +10,11 @@ use arrow::compute::{
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
+use rainstorm_engine::views::compact;
 use rainstorm_proto::client::RowsStarted;
+
+/// The number of changes below which retracted rows are not worth dropping.
+const COMPACTION_ROWS: usize = 1 << 16;
 
 /// Collects the rows of a bounded result. Rows that are never taken back cost nothing but the
 /// memory that they lie in.
@@ -27,6 +31,8 @@ struct Changes {
     index: HashMap<OwnedRow, usize>,
     /// A row's place in the batches, and how often it stands; in order of first appearance.
     slots: Vec<(usize, usize, i64)>,
+    /// How many more changes are taken before retracted rows are dropped.
+    room: usize,
 }
 
 impl Fold {
@@ -36,7 +42,12 @@ impl Fold {
             let fields =
                 schema.fields().iter().map(|field| SortField::new(field.data_type().clone()));
             let converter = RowConverter::new(fields.collect())?;
-            Some(Changes { converter, index: HashMap::new(), slots: Vec::new() })
+            Some(Changes {
+                converter,
+                index: HashMap::new(),
+                slots: Vec::new(),
+                room: COMPACTION_ROWS,
+            })
         } else {
             None
         };
@@ -50,19 +61,26 @@ impl Fold {
         weights: Option<&Int8Array>,
     ) -> Result<(), ArrowError> {
         if let Some(changes) = &mut self.changes {
+            if changes.room == 0 {
+                self.batches = vec![changes.compact(&self.batches)?];
+            }
             changes.push(self.batches.len(), &rows, weights)?;
         }
         self.batches.push(rows);
         Ok(())
     }
 
+    /// Returns the rows that stand so far, with all their columns.
+    pub(crate) fn standing(&self) -> Result<RecordBatch, ArrowError> {
+        match &self.changes {
+            None => concat_batches(&self.schema, &self.batches),
+            Some(changes) => changes.standing(&self.schema, &self.batches),
+        }
+    }
+
     /// Returns the rows that stand, sorted, limited and without the columns that only sort.
-    pub(crate) fn finish(self, started: &RowsStarted) -> Result<RecordBatch, ArrowError> {
-        let rows = match &self.changes {
-            None => concat_batches(&self.schema, &self.batches)?,
-            Some(changes) => changes.standing(&self.schema, &self.batches)?,
-        };
-        let rows = sort(rows, started)?;
+    pub(crate) fn result(&self, started: &RowsStarted) -> Result<RecordBatch, ArrowError> {
+        let rows = sort(self.standing()?, started)?;
         let offset = (started.offset as usize).min(rows.num_rows());
         let rest = rows.num_rows() - offset;
         let length = started.limit.map_or(rest, |limit| rest.min(limit as usize));
@@ -88,7 +106,21 @@ impl Changes {
             }
             self.slots[slot].2 += weight;
         }
+        self.room = self.room.saturating_sub(rows.num_rows());
         Ok(())
+    }
+
+    /// Forgets retracted rows and returns the others as the only batch. Without this, the memory of
+    /// a query over an open pipe would grow with its changes instead of its result.
+    fn compact(&mut self, batches: &[RecordBatch]) -> Result<RecordBatch, ArrowError> {
+        let kept = self.slots.iter().filter(|(_, _, count)| *count != 0);
+        let places: Vec<_> = kept.clone().map(|(batch, row, _)| (*batch, *row)).collect();
+        let rows = interleave_record_batch(&batches.iter().collect::<Vec<_>>(), &places)?;
+        self.slots = kept.enumerate().map(|(row, (_, _, count))| (0, row, *count)).collect();
+        let keys = self.converter.convert_columns(rows.columns())?;
+        self.index = keys.iter().map(|key| key.owned()).zip(0..).collect();
+        self.room = COMPACTION_ROWS.max(2 * rows.num_rows());
+        Ok(compact(&rows))
     }
 
     fn standing(
@@ -141,6 +173,11 @@ mod tests {
 
     /// Folds `(value, weight)` changes, a batch per element, and returns the values that stand.
     fn check(batches: &[&[(i64, i8)]], started: &RowsStarted) -> Vec<i64> {
+        let rows = fold(batches, started).result(started).expect("rows");
+        rows.column(0).as_primitive::<Int64Type>().values().to_vec()
+    }
+
+    fn fold(batches: &[&[(i64, i8)]], started: &RowsStarted) -> Fold {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
         let mut fold = Fold::new(schema.clone(), started.retracts).expect("a plain schema");
         for batch in batches {
@@ -149,8 +186,7 @@ mod tests {
             let rows = RecordBatch::try_new(schema.clone(), vec![Arc::new(values)]).expect("rows");
             fold.push(rows, started.retracts.then_some(&weights)).expect("rows of the schema");
         }
-        let rows = fold.finish(started).expect("rows");
-        rows.column(0).as_primitive::<Int64Type>().values().to_vec()
+        fold
     }
 
     fn started() -> RowsStarted {
@@ -170,6 +206,19 @@ mod tests {
     #[test]
     fn equal_rows_stand_as_often_as_they_were_inserted() {
         assert_eq!(check(&[&[(1, 1), (1, 1), (1, 1), (1, -1)]], &started()), [1, 1]);
+    }
+
+    #[test]
+    fn retracted_rows_are_dropped_and_the_others_keep_their_counts() {
+        let updates = 2 * COMPACTION_ROWS as i64;
+        let mut changes = vec![(-1, 1), (-1, 1), (-2, -1), (0, 1)];
+        changes.extend((0..updates).flat_map(|count| [(count, -1), (count + 1, 1)]));
+        changes.push((-2, 1));
+        let fold = fold(&changes.chunks(1000).collect::<Vec<_>>(), &started());
+        let held: usize = fold.batches.iter().map(RecordBatch::num_rows).sum();
+        assert!(held < COMPACTION_ROWS + 2000, "{held} rows are held");
+        let rows = fold.result(&started()).expect("rows");
+        assert_eq!(rows.column(0).as_primitive::<Int64Type>().values(), &[-1, -1, updates]);
     }
 
     #[test]

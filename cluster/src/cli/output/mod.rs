@@ -2,7 +2,9 @@
 
 mod fold;
 mod out;
+mod preview;
 mod records;
+mod stdout;
 mod table;
 mod text;
 mod values;
@@ -25,6 +27,9 @@ use tokio::net::unix::pipe;
 
 use self::fold::Fold;
 pub(crate) use self::out::Out;
+use self::preview::Preview;
+use self::stdout::write_failed;
+pub(crate) use self::stdout::{Stdout, write_results, write_screen, write_text};
 use self::table::Table;
 use self::values::with_intervals;
 use super::error::CliError;
@@ -57,12 +62,31 @@ pub(crate) enum Records {
     Auto,
 }
 
-/// Writes the rows of one result.
-pub(crate) struct RowWriter {
+/// How the rows of a result look.
+#[derive(Clone, Copy)]
+struct Style {
     format: Format,
-    started: RowsStarted,
+    /// The terminal's.
     width: Option<usize>,
     records: Records,
+}
+
+impl Style {
+    /// Returns a whole result as text. In a changelog all its rows are insertions.
+    fn inserted(self, rows: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
+        let rows = match self.format {
+            Format::Changelog => &text::with_op(rows, &vec![RowKind::Insert; rows.num_rows()])?,
+            _ => rows,
+        };
+        final_text(self.format, rows, self.width, self.records)
+    }
+}
+
+/// Writes the rows of one result.
+pub(crate) struct RowWriter {
+    style: Style,
+    started: RowsStarted,
+    preview: Option<Preview>,
     mode: Mode,
     rows: usize,
     schema: SchemaRef,
@@ -76,6 +100,16 @@ enum Mode {
     Gathered(Vec<RecordBatch>),
     /// Rows are shown as they come; `op` tells whether with their kind.
     Direct { op: bool, layout: Option<Layout>, header_written: bool },
+}
+
+impl Mode {
+    fn direct(op: bool) -> Self {
+        Self::Direct { op, layout: None, header_written: false }
+    }
+}
+
+fn is_limited(started: &RowsStarted) -> bool {
+    started.limit.is_some() || started.offset > 0
 }
 
 /// How rows are laid out for people.
@@ -100,7 +134,7 @@ impl RowWriter {
         records: Records,
     ) -> Result<Self, ArrowError> {
         let schema = with_intervals(RecordBatch::new_empty(schema))?.schema();
-        let is_limited = started.limit.is_some() || started.offset > 0;
+        let is_limited = is_limited(&started);
         let waits = started.retracts || is_limited || !started.order_by.is_empty();
         // Changes are shown as they come; which rows a LIMIT takes is known at the end.
         let shows_changes = format == Format::Changelog && !is_limited;
@@ -109,10 +143,35 @@ impl RowWriter {
         } else if started.bounded && waits && !shows_changes {
             Mode::Final(Fold::new(Arc::clone(&schema), started.retracts)?)
         } else {
-            let op = format == Format::Changelog || (started.retracts && !started.bounded);
-            Mode::Direct { op, layout: None, header_written: false }
+            Mode::direct(format == Format::Changelog || (started.retracts && !started.bounded))
         };
-        Ok(Self { format, started, width, records, mode, rows: 0, schema })
+        Ok(Self::in_mode(mode, Style { format, width, records }, started, schema))
+    }
+
+    fn in_mode(mode: Mode, style: Style, started: RowsStarted, schema: SchemaRef) -> Self {
+        Self { style, started, preview: None, mode, rows: 0, schema }
+    }
+
+    /// Adds a preview if the rows wait for the end of a pipe and a user watches.
+    pub(crate) fn with_preview(self, out: &Out) -> Self {
+        let is_folded = matches!(self.mode, Mode::Final(_));
+        Self { preview: Preview::of(&self.started, out).filter(|_| is_folded), ..self }
+    }
+
+    /// Tells whether rows wait for the end of a pipe. A pipe cannot be read again, so these rows
+    /// are printed even if the query is cancelled.
+    pub(crate) fn waits_for_pipe(&self) -> bool {
+        self.started.reads_pipe && !matches!(self.mode, Mode::Direct { .. })
+    }
+
+    /// Tells whether the changes shown so far are about to be followed by the whole result.
+    pub(crate) fn previews_changes(&self) -> bool {
+        self.preview.as_ref().is_some_and(Preview::shows_changes)
+    }
+
+    /// Returns the number of columns, including those that only sort.
+    pub(crate) fn columns(&self) -> usize {
+        self.schema.fields().len()
     }
 
     /// Takes rows; `weights` has -1 for each that is taken back.
@@ -127,7 +186,12 @@ impl RowWriter {
     ) -> io::Result<()> {
         let rows = with_intervals(rows).map_err(io::Error::other)?;
         match &mut self.mode {
-            Mode::Final(fold) => return fold.push(rows, weights).map_err(io::Error::other),
+            Mode::Final(fold) => {
+                if let Some(preview) = &mut self.preview {
+                    preview.push(&rows, weights, out)?;
+                }
+                return fold.push(rows, weights).map_err(io::Error::other);
+            }
             Mode::Gathered(gathered) => {
                 gathered.push(rows);
                 let count = gathered.iter().map(RecordBatch::num_rows).sum::<usize>();
@@ -145,24 +209,27 @@ impl RowWriter {
     pub(crate) fn waits(&self) -> Option<Duration> {
         match &self.mode {
             Mode::Gathered(rows) if !rows.is_empty() => Some(GATHERING_TIME),
-            _ => None,
+            _ => self.preview.as_ref().and_then(Preview::waits),
         }
     }
 
-    /// Lays the table out by the rows that were gathered, and shows them.
+    /// Shows the rows that have waited: previews them, or lays the table out by them.
     ///
     /// # Errors
     /// What the output fails with, as an I/O error.
     pub(crate) fn show_gathered(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        if let (Mode::Final(fold), Some(preview)) = (&self.mode, &mut self.preview) {
+            return preview.show(fold, &self.started, self.style, out);
+        }
         let Mode::Gathered(gathered) = &mut self.mode else { return Ok(()) };
         let rows = concat_batches(&self.schema, &std::mem::take(gathered));
-        self.mode = Mode::Direct { op: false, layout: None, header_written: false };
+        self.mode = Mode::direct(false);
         self.push(rows.map_err(io::Error::other)?, None, out)
     }
 
     /// Tells whether rows are written when they come, and not when all are known.
     pub(crate) fn shows_at_once(&self) -> bool {
-        matches!(self.mode, Mode::Direct { .. })
+        matches!(self.mode, Mode::Direct { .. }) || self.previews_changes()
     }
 
     /// Ends the result and returns the number of rows that were shown.
@@ -176,22 +243,18 @@ impl RowWriter {
         }
         let text = match self.mode {
             Mode::Final(fold) => {
-                let mut rows = fold.finish(&self.started).map_err(io::Error::other)?;
+                let rows = fold.result(&self.started).map_err(io::Error::other)?;
+                // The text is as large as the rows, so the collected batches go first.
+                drop(fold);
                 self.rows = rows.num_rows();
-                if self.format == Format::Changelog {
-                    let kinds = vec![RowKind::Insert; rows.num_rows()];
-                    rows = text::with_op(&rows, &kinds).map_err(io::Error::other)?;
-                }
-                final_text(self.format, &rows, self.width, self.records)
-                    .map_err(io::Error::other)?
+                self.style.inserted(&rows).map_err(io::Error::other)?
             }
             Mode::Gathered(rows) => {
                 let rows = concat_batches(&self.schema, &rows).map_err(io::Error::other)?;
                 let visible = (0..self.started.visible as usize).collect::<Vec<_>>();
                 let rows = rows.project(&visible).map_err(io::Error::other)?;
                 self.rows = rows.num_rows();
-                final_text(self.format, &rows, self.width, self.records)
-                    .map_err(io::Error::other)?
+                self.style.inserted(&rows).map_err(io::Error::other)?
             }
             Mode::Direct { layout: Some(_), .. } => table::footer(self.rows).into_bytes(),
             Mode::Direct { .. } => Vec::new(),
@@ -224,7 +287,7 @@ impl RowWriter {
             return Ok(Vec::new());
         };
         let header = !std::mem::replace(header_written, true);
-        match self.format {
+        match self.style.format {
             Format::Json => json_text(rows),
             Format::Csv | Format::Changelog => text::csv(rows, header),
             Format::Table => {
@@ -232,10 +295,10 @@ impl RowWriter {
                 let layout = if let Some(layout) = layout {
                     layout
                 } else {
-                    let table = match self.records {
+                    let table = match self.style.records {
                         Records::On => None,
                         Records::Auto if records::has_long_texts(rows)? => None,
-                        Records::Auto => Table::of_stream(&rows.schema(), rows, self.width)?,
+                        Records::Auto => Table::of_stream(&rows.schema(), rows, self.style.width)?,
                         Records::Off => Table::of_stream(&rows.schema(), rows, None)?,
                     };
                     text.push_str(&table.as_ref().map(Table::header).unwrap_or_default());
@@ -274,29 +337,12 @@ pub(crate) fn write_pages(text: &[u8]) -> Result<(), CliError> {
     out.write_all(text).and_then(|()| out.end()).map_err(write_failed)
 }
 
-/// Writes text to standard output.
-///
-/// # Errors
-/// `OutputClosed` where nobody reads it any more.
-pub(crate) fn write_results(text: &[u8]) -> Result<(), CliError> {
-    let mut stdout = io::stdout().lock();
-    let written = stdout.write_all(text).and_then(|()| stdout.flush());
-    written.map_err(write_failed)
-}
-
 /// Returns once standard output is a pipe that nobody reads, although nothing is written to it.
 pub(crate) async fn output_closed() {
     match io::stdout().as_fd().try_clone_to_owned().and_then(pipe::Sender::from_owned_fd_unchecked)
     {
         Ok(output) if output.ready(Interest::ERROR).await.is_ok() => {}
         _ => std::future::pending().await,
-    }
-}
-
-fn write_failed(error: io::Error) -> CliError {
-    match error.kind() {
-        io::ErrorKind::BrokenPipe => CliError::OutputClosed,
-        _ => CliError::io("write to standard output", error),
     }
 }
 

@@ -5,6 +5,9 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use rainstorm_engine::escape;
+
+use super::stdout::write_stdout;
 use super::terminal_width;
 use crate::cli::execute::complain;
 use crate::cli::terminal::Lent;
@@ -32,6 +35,25 @@ impl Out {
     /// Returns how wide texts may be, where that is limited.
     pub(crate) fn width(&self) -> Option<usize> {
         if self.file.is_some() { None } else { terminal_width() }
+    }
+
+    /// Tells whether results go to a terminal.
+    pub(crate) fn is_terminal(&self) -> bool {
+        self.file.is_none() && io::stdout().is_terminal()
+    }
+
+    /// Writes past the pager, which would hold the text until a screen is full.
+    ///
+    /// # Errors
+    /// Those of `write`.
+    pub(crate) fn unpaged(
+        &mut self,
+        write: impl FnOnce(&mut Self) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let pages = self.pages.take();
+        let written = write(self);
+        self.pages = pages;
+        written
     }
 
     /// Begins a result. One that ends may be shown by a pager.
@@ -70,16 +92,14 @@ impl Write for Out {
             return file.write_all(bytes).map(|()| bytes.len()).map_err(told);
         }
         match &mut self.pages {
-            Some(pages) => pages.write(bytes),
-            None => io::stdout().lock().write_all(bytes).map(|()| bytes.len()),
+            Some(pages) => pages.write(escape::bytes(bytes).as_bytes()).map(|_| bytes.len()),
+            None => write_stdout(bytes).map(|()| bytes.len()),
         }
     }
 
+    /// Does nothing: standard output is flushed by each write, and files have no buffer.
     fn flush(&mut self) -> io::Result<()> {
-        if self.file.is_some() || self.pages.is_some() {
-            return Ok(());
-        }
-        io::stdout().lock().flush()
+        Ok(())
     }
 }
 
@@ -143,9 +163,7 @@ impl Pages {
             }
             return Ok(());
         }
-        let mut stdout = io::stdout().lock();
-        stdout.write_all(&self.held)?;
-        stdout.flush()
+        write_stdout(&self.held)
     }
 }
 

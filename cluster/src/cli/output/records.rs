@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
+use rainstorm_engine::escape;
 use unicode_width::UnicodeWidthStr;
 
 use super::values::Cells;
@@ -27,20 +28,20 @@ pub(crate) fn as_lines(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_from_iter([(rows.schema().field(0).name(), lines)])
 }
 
-/// Draws each row as its values, one below the other, with all lines of long texts as they are.
+/// Draws each row as its values, one below the other, with all lines of long texts.
 /// `before` rows have been drawn already.
 pub(crate) fn records(rows: &RecordBatch, before: usize) -> Result<String, ArrowError> {
     let cells = Cells::new(rows)?;
     let mut text = String::new();
     let schema = rows.schema();
-    let names = schema.fields().iter().map(|field| field.name().as_str());
-    let width = names.clone().map(UnicodeWidthStr::width).max().unwrap_or(0);
+    let names: Vec<_> = schema.fields().iter().map(|field| escape::line(field.name())).collect();
+    let width = names.iter().map(|name| name.width()).max().unwrap_or(0);
     for row in 0..rows.num_rows() {
         // Writing into a string does not fail.
         let _ = writeln!(text, "-[ record {} ]-", before + row + 1);
-        for (column, name) in names.clone().enumerate() {
+        for (column, name) in names.iter().enumerate() {
             let cell = cells.text(column, row);
-            let cell = cell.trim_end();
+            let cell = escape::text(cell.trim_end());
             let name = format!("{name}{}", " ".repeat(width - name.width()));
             let _ = if cell.contains('\n') {
                 writeln!(text, "{name} |\n{cell}")

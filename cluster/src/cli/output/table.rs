@@ -6,6 +6,7 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
+use rainstorm_engine::escape;
 use unicode_width::UnicodeWidthStr;
 
 use super::values::{Cells, usual_width};
@@ -85,8 +86,9 @@ impl Table {
         let columns = schema.fields().iter().enumerate().map(|(index, field)| {
             let texts = (0..rows.num_rows()).map(|row| one_line(&cells.text(index, row)).width());
             let needed = texts.max().unwrap_or(0);
-            let width = needed.max(field.name().width());
-            Column { name: field.name().clone(), kind: kind(field.data_type()), width, needed }
+            let name = one_line(field.name());
+            let width = needed.max(name.width());
+            Column { name, kind: kind(field.data_type()), width, needed }
         });
         Ok(Self { columns: columns.collect(), wraps, margin: " " })
     }
@@ -216,9 +218,9 @@ fn kind(data_type: &DataType) -> Kind {
     }
 }
 
-/// Replaces what would break the line.
+/// Replaces line feeds and tabs by spaces, and escapes other control characters.
 fn one_line(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    escape::text(text).replace(['\n', '\t'], " ")
 }
 
 /// Returns `text` in at least `width` places.

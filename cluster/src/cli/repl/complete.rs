@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rainstorm_engine::connector::{self, datagen, filesystem, nexmark, print};
+use rainstorm_engine::escape;
 use rainstorm_planner::settings::Settings;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 
@@ -45,12 +46,21 @@ struct Offer {
     values: Vec<String>,
 }
 
+impl Offer {
+    /// Drops values with control characters. The editor would print them as they are, and an
+    /// escaped name would be another name.
+    fn printable(mut self) -> Self {
+        self.values.retain(|value| !value.contains(escape::is_control));
+        self
+    }
+}
+
 impl Completer for SqlCompleter {
     fn complete(&mut self, line: &str, position: usize) -> CompletionResult {
         let mut offer = if self.is_pasted.load(Ordering::Relaxed) {
             Offer { start: position, values: vec!["\t".to_owned()] }
         } else {
-            offer(line, position, &self.names.known())
+            offer(line, position, &self.names.known()).printable()
         };
         let completes = !offer.values.is_empty() && offer.values != ["\t"];
         if offer.values.is_empty() {
@@ -255,6 +265,13 @@ mod tests {
         let fleet: &[&str] = &["tail", "model"];
         let tables = [("flights", flights), ("Fleet", fleet)];
         Names::of(&tables, &["FLOOR", "FIRST_VALUE"], &["parallelism.default", "state.ttl"])
+    }
+
+    #[test]
+    fn a_name_with_control_characters_is_not_offered() {
+        let names = Names::of(&[("ta\x1b[2J", &[]), ("tb", &[])], &[], &[]);
+        let offer = offer("SELECT * FROM t", 15, &names.known());
+        assert_eq!(offer.printable().values, ["tb"]);
     }
 
     /// Completes at the `|` of a text.

@@ -1,6 +1,7 @@
 //! Lines of logs as people and programs read them.
 
 use chrono::DateTime;
+use rainstorm_engine::escape;
 use serde_json::Value;
 
 use crate::cli::args::LogFormat;
@@ -38,7 +39,7 @@ impl Shown {
         let Found { node, record, .. } = found;
         if self.fields.is_empty() {
             let (time, level) = (time(record, "%Y-%m-%d %H:%M:%S%.3f"), record.level.name());
-            out.extend(format!("{time} {level:5} {node}  ").into_bytes());
+            out.extend(format!("{time} {level:5} {}  ", escape::line(node)).into_bytes());
             push_plain(record.text.line(), out);
             return;
         }
@@ -88,19 +89,11 @@ fn value(found: &Found, name: &str) -> Option<String> {
 
 /// Writes a text so that it cannot look like another line, nor tell a terminal to do anything.
 fn push_plain(text: &str, out: &mut Vec<u8>) {
-    if !text.contains(char::is_control) {
-        out.extend(text.as_bytes());
-        return;
-    }
-    for character in text.chars() {
-        match character {
-            '\n' => out.extend(b"\n    "),
-            '\t' => out.push(b'\t'),
-            control if control.is_control() => {
-                out.extend(control.escape_default().to_string().into_bytes());
-            }
-            other => out.extend(other.encode_utf8(&mut [0; 4]).as_bytes()),
+    for (index, line) in escape::text(text).split('\n').enumerate() {
+        if index > 0 {
+            out.extend(b"\n    ");
         }
+        out.extend(line.as_bytes());
     }
 }
 
