@@ -188,3 +188,93 @@ async fn names_stay_as_they_are() {
     run(here, &["fs", "cp", "/in/ä/ü #%41~", "/out/"]).await;
     assert_eq!(run(here, &["fs", "cat", "/out/ü #%41~"]).await.stdout, "hi");
 }
+
+/// Makes a data directory in which each file holds its own path.
+async fn with_files(paths: &[&str]) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    for path in paths {
+        let local = here.join("local").join(path);
+        std::fs::create_dir_all(local.parent().unwrap()).unwrap();
+        std::fs::write(local, path).unwrap();
+    }
+    let mut put = crate::rainstorm(&here.join("local"), &["fs", "put", "-r", "--force"]);
+    let names = std::fs::read_dir(here.join("local")).unwrap().map(|it| it.unwrap().file_name());
+    put.args(names).args(["/", "--data", "../rainstorm-data"]);
+    assert!(put.status().await.unwrap().success());
+    directory
+}
+
+async fn fs(here: &std::path::Path, command: &str) -> crate::Ran {
+    run(here, &["fs"].into_iter().chain(command.split(' ')).collect::<Vec<_>>()).await
+}
+
+/// Checks that each command fails with its message, and that no file has changed.
+async fn check_refused(here: &std::path::Path, commands: &[(&str, &str)]) {
+    let before = fs(here, "ls -r /").await.stdout;
+    for (command, message) in commands {
+        let ran = fs(here, command).await;
+        assert_eq!(ran.code, Some(1), "{command}");
+        assert!(ran.stderr.starts_with(&format!("error: {message}")), "{command}: {}", ran.stderr);
+    }
+    assert_eq!(fs(here, "ls -r /").await.stdout, before);
+}
+
+#[tokio::test]
+async fn a_transfer_that_would_lose_a_file_or_stop_halfway_changes_nothing() {
+    let files = ["a/w", "a/x", "b/x", "c/x/y", "dest/a/x", "n/n/n/x", "n/n/x"];
+    let directory = with_files(&files).await;
+    let here = directory.path();
+    std::fs::create_dir(here.join("out")).unwrap();
+    let refused = [
+        ("mv /a/w /a/x /b/x /dest/", "/a/x and /b/x both need the name /dest/x"),
+        ("cp /[ab]/* /dest", "/a/x and /b/x both need the name /dest/x"),
+        ("mv /a/x /c/x /dest", "/a/x and /c/x/y both need the name /dest/x"),
+        ("put local/a/x local/b/x /dest", "local/a/x and local/b/x both need the name /dest/x"),
+        ("get /a/w /a/x /b/x out", "/a/x and /b/x both need the name out/x"),
+        ("mv /a/w /b/x /b", "/b/x is /b/x itself, or in it"),
+        ("mv /b /a /a/inner", "/a/inner/a is /a itself, or in it"),
+        ("mv /a /a/x /new/", "/a/x would be moved twice"),
+        ("cp -r /n/n /", "/n/n/n/x would replace /n/n/x, which is a source too"),
+        ("mv /a /dest", "/a/x would replace /dest/a/x"),
+        ("mv /a/w /nosuch /dest", "there is no file or directory /nosuch"),
+        ("mv /a/w /a/x /c", "/c/x is a directory"),
+        ("put local/a/w nosuch /dest", "read nosuch"),
+    ];
+    check_refused(here, &refused).await;
+    assert_eq!(std::fs::read_dir(here.join("out")).unwrap().count(), 0);
+
+    for command in ["mv /b/x /b/* /new", "mv /new/x /a/w", "mv --force /a /dest", "rm -r /n/**"] {
+        assert_eq!(fs(here, command).await.stderr, "", "{command}");
+    }
+    assert_eq!(fs(here, "cat /dest/a/*").await.stdout, "b/xa/x");
+}
+
+#[tokio::test]
+async fn system_data_changes_only_with_force() {
+    let system = ["_logs/d/n/1", "catalog/default", "jobs/j/steps/1/head", "members/admin-states"];
+    let directory = with_files(&[&system[..], &["in/default", "members/a.csv"]].concat()).await;
+    let here = directory.path();
+    let refused = [
+        ("rm -r /*", "/_logs is where the cluster keeps"),
+        ("rm -r /in /members", "/members is where the cluster keeps"),
+        ("mv /in /_logs /old/", "/_logs is where the cluster keeps"),
+        ("mv /jobs/j /old", "/jobs/j is where the cluster keeps"),
+        ("mv /in/default /catalog", "/catalog/default is where the cluster keeps"),
+        ("cp /in/* /members/admin-states", "/members/admin-states is where the cluster keeps"),
+        ("put -r local/in local/catalog /", "/catalog/default is where the cluster keeps"),
+        ("put local/in/default /jobs/k/submitted", "/jobs/k/submitted is where the cluster keeps"),
+        ("append - sdfs:///jobs/j/steps/1/head", "/jobs/j/steps/1/head is where the cluster keeps"),
+    ];
+    check_refused(here, &refused).await;
+
+    for command in [
+        "cp -r /jobs /backup",
+        "mv /members/a.csv /members/b.csv",
+        "append --force local/in/default /catalog/default",
+        "rm -r --force /_logs",
+    ] {
+        assert_eq!(fs(here, command).await.stderr, "", "{command}");
+    }
+    assert_eq!(fs(here, "cat /catalog/default").await.stdout, "catalog/defaultin/default");
+}

@@ -78,6 +78,9 @@ pub(crate) enum FsCommand {
         /// Fail where the file exists
         #[arg(long)]
         create: bool,
+        /// Allow writing to the cluster's system data
+        #[arg(long)]
+        force: bool,
     },
     /// Add a local file at the end of one in the cluster; lines of several writers are not mixed
     Append {
@@ -85,6 +88,9 @@ pub(crate) enum FsCommand {
         local: PathBuf,
         /// The file in the cluster, which is made where there is none
         path: String,
+        /// Allow writing to the cluster's system data
+        #[arg(long)]
+        force: bool,
     },
     /// Write the last lines of a file to standard output
     Tail {
@@ -124,6 +130,9 @@ pub(crate) enum FsCommand {
         /// Copy directories with all that is in them
         #[arg(short, long)]
         recursive: bool,
+        /// Allow writing to the cluster's system data
+        #[arg(long)]
+        force: bool,
     },
     /// Move files and directories within the cluster
     Mv {
@@ -132,6 +141,9 @@ pub(crate) enum FsCommand {
         paths: Vec<String>,
         /// The path that they get; names are added to a directory's, and to one that ends with /
         to: String,
+        /// Allow changing the cluster's system data, and let a directory replace existing files
+        #[arg(long)]
+        force: bool,
     },
     /// Show how many bytes and files are in a directory and in those directly in it
     Du {
@@ -159,7 +171,7 @@ pub(crate) enum FsCommand {
         /// Remove directories with all that is in them
         #[arg(short, long)]
         recursive: bool,
-        /// Remove also what the cluster itself needs: /jobs, /catalog
+        /// Allow removing the cluster's system data, such as /jobs, /catalog and /_logs
         #[arg(long)]
         force: bool,
     },

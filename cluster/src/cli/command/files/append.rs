@@ -7,13 +7,22 @@ use object_store::path::Path;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::Files;
-use super::paths::check_place;
+use super::guard::check_writes;
+use super::paths::check_places;
 use crate::cli::error::{CliError, Result};
 use crate::fs::APPEND_BYTES;
 
 /// Appends a local file, or standard input as it comes. Each append ends with a line unless that is too long for one.
-pub(super) async fn append(files: &Files, local: &LocalPath, path: &Path) -> Result<()> {
-    check_place(&*files.store(), path).await?;
+pub(super) async fn append(
+    files: &Files,
+    local: &LocalPath,
+    path: &Path,
+    force: bool,
+) -> Result<()> {
+    if !force {
+        check_writes(&*files.store(), &[path]).await?;
+    }
+    check_places(&*files.store(), &[path]).await?;
     let failed = |error| CliError::io(format!("read {}", local.display()), error);
     let mut input: Box<dyn AsyncRead + Unpin> = if local == LocalPath::new("-") {
         Box::new(tokio::io::stdin())

@@ -2,20 +2,20 @@
 
 use std::fs::File;
 use std::io::Write as _;
-use std::path::Path as LocalPath;
+use std::path::{Path as LocalPath, PathBuf};
 
 use futures::stream::TryStreamExt;
-use object_store::path::{Path, PathPart};
+use object_store::path::Path;
 use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt as _};
 
 use super::each;
 use super::partial::Partial;
-use super::paths::{Entry, entry, file};
+use super::transfer::{Transfer, distinct, files_of};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
 
 /// Copies files, and directories where that is asked for, to a local place: into it where it is a
-/// directory; without one here.
+/// directory; without one here. All checks come before the first download.
 pub(super) async fn get(
     store: &dyn ObjectStore,
     paths: &[Path],
@@ -27,36 +27,47 @@ pub(super) async fn get(
     if paths.len() > 1 && !into {
         return Err(CliError::new(format!("{} is not a directory", local.display())));
     }
-    each(paths, async |path| {
+    let mut transfers = Vec::new();
+    for path in paths {
         let name = path.filename().unwrap_or_default();
         let target = if into { local.join(name) } else { local.to_path_buf() };
-        if !matches!(entry(store, path).await?, Some(Entry::Directory)) {
-            return get_file(store, path, &target).await;
+        let missing = || format!("file /{path} does not exist");
+        for source in files_of(store, path, recursive, missing).await? {
+            let below = source.prefix_match(path).into_iter().flatten();
+            let target = below.fold(target.clone(), |place, part| place.join(part.as_ref()));
+            check_local_place(&target, source != *path)?;
+            transfers.push(Transfer { source, target });
         }
-        if !recursive {
-            let text = "is a directory: copy it and all that is in it with -r";
-            return Err(CliError::new(format!("/{path} {text}")));
-        }
-        let files = store.list(Some(path)).map_ok(|meta| meta.location).try_collect::<Vec<_>>();
-        each(&files.await?, async |found| {
-            let parts = found.prefix_match(path).into_iter().flatten();
-            let place =
-                parts.fold(target.clone(), |place, part: PathPart<'_>| place.join(part.as_ref()));
-            let parent = place.parent().map(LocalPath::to_path_buf).unwrap_or_default();
-            let made = tokio::fs::create_dir_all(&parent).await;
-            made.map_err(|error| CliError::io(format!("make {}", parent.display()), error))?;
-            get_file(store, found, &place).await
-        })
-        .await
+    }
+    each(&distinct(transfers)?, async |Transfer { source, target }| {
+        let parent = target.parent().map(PathBuf::from).unwrap_or_default();
+        let made = tokio::fs::create_dir_all(&parent).await;
+        made.map_err(|error| CliError::io(format!("make {}", parent.display()), error))?;
+        get_file(store, source, target).await
     })
     .await
 }
 
-async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> Result<()> {
-    file(store, path).await?;
-    if let Some(parent) = target.parent().filter(|it| !it.as_os_str().is_empty() && !it.is_dir()) {
-        return Err(CliError::new(format!("directory {} does not exist", parent.display())));
+/// Refuses a file in the place of a directory or below another file, and in a missing directory
+/// unless the command `makes_parents`.
+fn check_local_place(target: &LocalPath, makes_parents: bool) -> Result<()> {
+    if target.is_dir() {
+        return Err(CliError::new(format!("{} is a directory", target.display())));
     }
+    let mut parents = target.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
+    let nearest = parents.find(|parent| !makes_parents || parent.exists());
+    match nearest.filter(|parent| !parent.is_dir()) {
+        Some(parent) if parent.exists() => {
+            Err(CliError::new(format!("{} is not a directory", parent.display())))
+        }
+        Some(parent) => {
+            Err(CliError::new(format!("directory {} does not exist", parent.display())))
+        }
+        None => Ok(()),
+    }
+}
+
+async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> Result<()> {
     let failed = |error| CliError::io(format!("write {}", target.display()), error);
     let mut result = store.get(path).await?;
     if std::fs::metadata(target).is_ok_and(|found| !found.is_file()) {

@@ -2,6 +2,7 @@
 
 mod append;
 mod get;
+mod guard;
 mod partial;
 mod paths;
 mod put;
@@ -9,6 +10,7 @@ mod relocate;
 mod remove;
 mod sizes;
 mod tail;
+mod transfer;
 mod tree;
 
 use std::fmt::Write as _;
@@ -19,20 +21,21 @@ use bytes::Bytes;
 use futures::stream::TryStreamExt;
 use object_store::path::Path;
 use object_store::{GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt};
+use rainstorm_engine::escape;
 use rainstorm_engine::time::SystemClock;
 
 use self::get::get;
 use self::paths::{Entry, entry, expand, file, parse};
 use self::put::put;
 use self::relocate::relocate;
-use self::remove::remove;
+use self::remove::remove_all;
 use self::sizes::sizes;
 use super::fsck::check;
 use super::ring::{CACHES, DISKS, figures, locate};
 use crate::cli::Context;
 use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::write_results;
+use crate::cli::output::{Stdout, write_text};
 use crate::cli::reach::{not_running, owner, route};
 use crate::fs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 use crate::identity::DataDirectory;
@@ -133,7 +136,9 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
     match command {
         FsCommand::Locate { path } => locate(parse(&path)?.as_ref(), &target, context).await,
         FsCommand::Fsck { path } => check(files.served()?, &parse(&path)?, &target, context).await,
-        FsCommand::Append { local, path } => append::append(files, &local, &parse(&path)?).await,
+        FsCommand::Append { local, path, force } => {
+            append::append(files, &local, &parse(&path)?, force).await
+        }
         FsCommand::Tail { path, lines, follow: true } => {
             tail::follow(files.served()?, &parse(&path)?, lines).await
         }
@@ -146,8 +151,8 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         FsCommand::Ls { paths, recursive, .. } => {
             each(&paths, async |path| list(store, path, recursive).await).await
         }
-        FsCommand::Put { locals, path, recursive, create } => {
-            put(store, &locals, &path, put::How { recursive, create }).await
+        FsCommand::Put { locals, path, recursive, create, force } => {
+            put(store, &locals, &path, put::How { recursive, create, force }).await
         }
         FsCommand::Get { paths, recursive } => match paths.as_slice() {
             [paths @ .., last] if !paths.is_empty() => {
@@ -163,25 +168,20 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         FsCommand::Cat { paths } => {
             each(&expand_all(store, &paths).await?, async |path| cat(store, path).await).await
         }
-        FsCommand::Cp { paths, to, recursive } => {
+        FsCommand::Cp { paths, to, recursive, force } => {
             let paths = expand_all(store, &paths).await?;
-            relocate(store, &paths, &to, relocate::How::Copy { recursive }).await
+            relocate(store, &paths, &to, relocate::How::Copy { recursive }, force).await
         }
-        FsCommand::Mv { paths, to } => {
-            relocate(store, &expand_all(store, &paths).await?, &to, relocate::How::Move).await
+        FsCommand::Mv { paths, to, force } => {
+            relocate(store, &expand_all(store, &paths).await?, &to, relocate::How::Move, force)
+                .await
         }
         FsCommand::Tree { path } => tree::tree(store, &parse(&path)?).await,
         FsCommand::Df { format } => figures(DISKS, format, &target, context).await,
         FsCommand::Cache { format } => figures(CACHES, format, &target, context).await,
         FsCommand::Du { path } => sizes(store, &parse(&path)?).await,
         FsCommand::Rm { paths, recursive, force } => {
-            each(&paths, async |text| {
-                each(&expand(store, text).await?, async |path| {
-                    remove(store, path, recursive, force).await
-                })
-                .await
-            })
-            .await
+            remove_all(store, &paths, recursive, force).await
         }
         FsCommand::Stat { paths } => {
             each(&expand_all(store, &paths).await?, async |path| stat(store, path).await).await
@@ -237,7 +237,7 @@ async fn list(store: &dyn ObjectStore, text: &str, recursive: bool) -> Result<()
     }
     lines.sort();
     lines.dedup();
-    write_results(lines.into_iter().map(|(_, line)| line).collect::<String>().as_bytes())
+    write_text(&lines.into_iter().map(|(_, line)| line).collect::<String>())
 }
 
 fn directory_line(path: &Path) -> (String, String) {
@@ -251,11 +251,16 @@ fn file_line(meta: &ObjectMeta) -> (String, String) {
 
 async fn cat(store: &dyn ObjectStore, path: &Path) -> Result<()> {
     let path = file(store, path).await?.location;
-    let mut bytes = store.get(&path).await?.into_stream();
-    while let Some(piece) = bytes.try_next().await? {
-        write_results(&piece)?;
+    show_content(store.get(&path).await?).await
+}
+
+/// Writes the content of a file to standard output.
+async fn show_content(content: GetResult) -> Result<()> {
+    let (mut pieces, mut stdout) = (content.into_stream(), Stdout::new());
+    while let Some(piece) = pieces.try_next().await? {
+        stdout.write_piece(&piece)?;
     }
-    Ok(())
+    stdout.finish()
 }
 
 async fn stat(store: &dyn ObjectStore, path: &Path) -> Result<()> {
@@ -271,9 +276,9 @@ async fn stat(store: &dyn ObjectStore, path: &Path) -> Result<()> {
     );
     for (name, value) in &attributes {
         // Writing into a string does not fail.
-        let _ = writeln!(lines, "attribute {name:?} = {}", value.as_ref());
+        let _ = writeln!(lines, "attribute {name:?} = {}", escape::line(value.as_ref()));
     }
-    write_results(lines.as_bytes())
+    write_text(&lines)
 }
 
 #[cfg(test)]
@@ -301,7 +306,7 @@ mod tests {
             let bytes: Vec<u8> = (0..size).map(|at| (at / 7) as u8).collect();
             std::fs::write(&local, &bytes).unwrap();
             for create in [false, true] {
-                let how = How { create, recursive: false };
+                let how = How { create, ..How::default() };
                 put(&store, from_ref(&local), &format!("/to/{create}/{size}/"), how).await.unwrap();
                 let to = format!("to/{create}/{size}/local");
                 let back = directory.path().join("back");
@@ -319,8 +324,8 @@ mod tests {
     async fn a_file_that_is_not_there_cannot_be_removed_or_fetched() {
         let store = InMemory::new();
         let directory = tempfile::tempdir().unwrap();
-        assert!(remove(&store, &path("/nothing")[0], false, false).await.is_err());
-        assert!(remove(&store, &path("/nothing")[0], true, false).await.is_err());
+        assert!(remove_all(&store, &["/nothing".into()], false, false).await.is_err());
+        assert!(remove_all(&store, &["/nothing".into()], true, false).await.is_err());
         assert!(get(&store, &path("/nothing"), Some(directory.path()), true).await.is_err());
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
     }
@@ -331,8 +336,8 @@ mod tests {
         for path in ["d/1", "d/e/2", "d2/3"] {
             store.put(&Path::from(path), "x".into()).await.unwrap();
         }
-        assert!(remove(&store, &path("/d")[0], false, false).await.is_err());
-        remove(&store, &path("/d")[0], true, false).await.unwrap();
+        assert!(remove_all(&store, &["/d".into()], false, false).await.is_err());
+        remove_all(&store, &["/d".into()], true, false).await.unwrap();
         let left = store.list(None).map_ok(|meta| meta.location.to_string());
         assert_eq!(left.try_collect::<Vec<_>>().await.unwrap(), ["d2/3"]);
     }
@@ -344,12 +349,12 @@ mod tests {
             store.put(&Path::from(path), path.to_owned().into()).await.unwrap();
         }
         let copy = |recursive| relocate::How::Copy { recursive };
-        relocate(&store, &path("/f"), "/g", copy(false)).await.unwrap();
-        assert!(relocate(&store, &path("/d"), "/new", copy(false)).await.is_err());
-        relocate(&store, &path("/d"), "/new", copy(true)).await.unwrap();
+        relocate(&store, &path("/f"), "/g", copy(false), false).await.unwrap();
+        assert!(relocate(&store, &path("/d"), "/new", copy(false), false).await.is_err());
+        relocate(&store, &path("/d"), "/new", copy(true), false).await.unwrap();
         let both = [path("/f"), path("/new")].concat();
-        relocate(&store, &both, "/d", relocate::How::Move).await.unwrap();
-        assert!(relocate(&store, &path("/d"), "/d/d", relocate::How::Move).await.is_err());
+        relocate(&store, &both, "/d", relocate::How::Move, false).await.unwrap();
+        assert!(relocate(&store, &path("/d"), "/d/d", relocate::How::Move, false).await.is_err());
         let listed = store.list(None).map_ok(|meta| meta.location.to_string());
         let mut listed = listed.try_collect::<Vec<_>>().await.unwrap();
         listed.sort();
@@ -367,7 +372,7 @@ mod tests {
         }
         let locals = [here.join("d"), here.join("g")];
         assert!(put(&store, &locals, "/to", How::default()).await.is_err());
-        let how = How { recursive: true, create: false };
+        let how = How { recursive: true, ..How::default() };
         put(&store, &locals, "/to", how).await.unwrap();
         put(&store, &locals[..1], "/as", how).await.unwrap();
         let listed = store.list(None).map_ok(|meta| meta.location.to_string());

@@ -90,16 +90,20 @@ pub(super) async fn file(store: &dyn ObjectStore, path: &Path) -> Result<ObjectM
     }
 }
 
-/// Refuses a file in the place of a directory, or below another file. The store takes both, as S3 does, but no local
+/// Refuses files in the place of a directory, or below another file. The store takes both, as S3 does, but no local
 /// disk could have a copy of them.
-pub(super) async fn check_place(store: &dyn ObjectStore, path: &Path) -> Result<()> {
-    if is_directory(store, path).await? {
-        return Err(CliError::new(format!("/{path} is a directory")));
+pub(super) async fn check_places(store: &dyn ObjectStore, paths: &[&Path]) -> Result<()> {
+    let mut parents = BTreeSet::new();
+    for path in paths {
+        if is_directory(store, path).await? {
+            return Err(CliError::new(format!("/{path} is a directory")));
+        }
+        let depths = 1..path.parts().count();
+        parents.extend(depths.map(|depth| path.parts().take(depth).collect::<Path>()));
     }
-    for depth in 1..path.parts().count() {
-        let above: Path = path.parts().take(depth).collect();
-        match store.head(&above).await {
-            Ok(_) => return Err(CliError::new(format!("/{above} is a file and no directory"))),
+    for parent in parents {
+        match store.head(&parent).await {
+            Ok(_) => return Err(CliError::new(format!("/{parent} is a file and no directory"))),
             Err(object_store::Error::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -9,12 +9,16 @@ use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOpt
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::each;
-use super::paths::{check_place, child, is_directory, parse};
+use super::guard::check_writes;
+use super::paths::{check_places, child, is_directory, parse};
+use super::transfer::{Transfer, distinct, needs_recursion};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
 use crate::fs::UPLOADS;
 use crate::identity::unique_id;
 
+/// The name that stands for standard input.
+const STDIN: &str = "-";
 /// What is read of a local file at a time.
 const PART_BYTES: usize = 4 << 20;
 /// Parts that are on their way at a time.
@@ -27,9 +31,12 @@ pub(super) struct How {
     pub(super) recursive: bool,
     /// Whether a file that exists is an error.
     pub(super) create: bool,
+    /// Whether system data may be written.
+    pub(super) force: bool,
 }
 
 /// Copies local files to a path: into it where it is a directory, or several are copied.
+/// All checks come before the first upload.
 pub(super) async fn put(
     store: &dyn ObjectStore,
     locals: &[PathBuf],
@@ -38,8 +45,9 @@ pub(super) async fn put(
 ) -> Result<()> {
     let path = parse(text)?;
     let into = locals.len() > 1 || text.ends_with('/') || is_directory(store, &path).await?;
-    each(locals, async |local| {
-        let stdin = *local == LocalPath::new("-");
+    let mut transfers = Vec::new();
+    for local in locals {
+        let stdin = local == LocalPath::new(STDIN);
         // Of `.` the directory's own name.
         let whole = local.canonicalize().unwrap_or_default();
         let target = match local.file_name().or(whole.file_name()) {
@@ -52,25 +60,38 @@ pub(super) async fn put(
                 return Err(CliError::new(text));
             }
         };
-        if stdin {
-            return upload(store, &target, tokio::io::stdin(), None, how.create).await;
+        transfers.extend(plan(local, target, how)?);
+    }
+    let transfers = distinct(transfers)?;
+    let targets: Vec<&Path> = transfers.iter().map(|transfer| &transfer.target).collect();
+    if !how.force {
+        check_writes(store, &targets).await?;
+    }
+    check_places(store, &targets).await?;
+    each(&transfers, async |Transfer { source, target }| {
+        if source == LocalPath::new(STDIN) {
+            return upload(store, target, tokio::io::stdin(), None, how.create).await;
         }
-        if !local.is_dir() {
-            return put_file(store, local, &target, how).await;
-        }
-        if !how.recursive {
-            let text = "is a directory: copy it and all that is in it with -r";
-            return Err(CliError::new(format!("{} {text}", local.display())));
-        }
-        let files = files_under(local)?;
-        each(&files, async |below| {
-            let mut parts = below.iter().map(|part| part.to_string_lossy());
-            let target = parts.try_fold(target.clone(), |path, part| child(&path, &part))?;
-            put_file(store, &local.join(below), &target, how).await
-        })
-        .await
+        put_file(store, source, target, how).await
     })
     .await
+}
+
+/// Returns the transfers that bring one local file or directory to `target`.
+fn plan(local: &LocalPath, target: Path, how: How) -> Result<Vec<Transfer<PathBuf, Path>>> {
+    let read = |error| CliError::io(format!("read {}", local.display()), error);
+    if local == LocalPath::new(STDIN) || !local.metadata().map_err(read)?.is_dir() {
+        return Ok(vec![Transfer { source: local.to_owned(), target }]);
+    }
+    if !how.recursive {
+        return Err(needs_recursion(local));
+    }
+    let transfer = |below: PathBuf| {
+        let mut parts = below.iter().map(|part| part.to_string_lossy());
+        let target = parts.try_fold(target.clone(), |path, part| child(&path, &part))?;
+        Ok(Transfer { source: local.join(&below), target })
+    };
+    files_under(local)?.into_iter().map(transfer).collect()
 }
 
 async fn put_file(store: &dyn ObjectStore, local: &LocalPath, path: &Path, how: How) -> Result<()> {
@@ -109,7 +130,6 @@ async fn upload(
     size: Option<u64>,
     create: bool,
 ) -> Result<()> {
-    check_place(store, path).await?;
     let first = read_part(&mut input).await?;
     if first.len() < PART_BYTES {
         let mode = if create { PutMode::Create } else { PutMode::Overwrite };

@@ -1,12 +1,15 @@
 //! Files that are copied or moved within the cluster: their bytes stay where they are.
 
-use futures::stream::TryStreamExt;
+use std::collections::BTreeSet;
+
+use futures::stream::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::each;
-use super::paths::{Entry, check_place, child, entry, is_directory, parse};
-use super::remove::check_not_needed;
+use super::guard::{check_removal, check_writes};
+use super::paths::{check_places, child, is_directory, parse};
+use super::transfer::{Transfer, distinct, files_of};
 use crate::cli::error::{CliError, Result};
 
 /// How files get to another path.
@@ -19,52 +22,102 @@ pub(super) enum How {
     Move,
 }
 
-/// Copies or moves files and directories to a path: into it where it is a directory, or there are several.
+/// Copies or moves files and directories to a path: into it if it is a directory, or there are
+/// several. All checks come before the first change.
 pub(super) async fn relocate(
     store: &dyn ObjectStore,
     paths: &[Path],
     text: &str,
     how: How,
+    force: bool,
 ) -> Result<()> {
     let target = parse(text)?;
     let into = paths.len() > 1 || text.ends_with('/') || is_directory(store, &target).await?;
-    each(paths, async |path| {
+    let mut transfers = Vec::new();
+    for path in paths {
         let target = match path.filename() {
             Some(name) if into => child(&target, name)?,
             _ => target.clone(),
         };
-        if target.prefix_matches(path) {
-            return Err(CliError::new(format!("/{target} is /{path} itself, or in it")));
-        }
-        if how == How::Move {
-            check_not_needed(store, path).await?;
-        }
-        match entry(store, path).await? {
-            None => Err(CliError::new(format!("there is no file or directory /{path}"))),
-            Some(Entry::File(_)) => one(store, path, &target, how).await,
-            Some(Entry::Directory) if how == (How::Copy { recursive: false }) => {
-                let text = "is a directory: copy it and all that is in it with -r";
-                Err(CliError::new(format!("/{path} {text}")))
-            }
-            Some(Entry::Directory) => {
-                let files = store.list(Some(path)).map_ok(|meta| meta.location);
-                each(&files.try_collect::<Vec<_>>().await?, async |file| {
-                    let parts = file.prefix_match(path).into_iter().flatten();
-                    let target = parts.fold(target.clone(), Path::join);
-                    one(store, file, &target, how).await
-                })
-                .await
-            }
-        }
+        transfers.extend(plan(store, path, &target, how, force).await?);
+    }
+    let transfers = distinct(transfers)?;
+    check_overlap(&transfers, how)?;
+    let targets: Vec<&Path> = transfers.iter().map(|transfer| &transfer.target).collect();
+    if !force {
+        check_writes(store, &targets).await?;
+    }
+    check_places(store, &targets).await?;
+    each(&transfers, async |Transfer { source, target }| match how {
+        How::Copy { .. } => Ok(store.copy(source, target).await?),
+        How::Move => Ok(store.rename(source, target).await?),
     })
     .await
 }
 
-async fn one(store: &dyn ObjectStore, from: &Path, to: &Path, how: How) -> Result<()> {
-    check_place(store, to).await?;
-    match how {
-        How::Copy { .. } => store.copy(from, to).await?,
-        How::Move => store.rename(from, to).await?,
+/// Returns the transfers that bring one file or directory to `target`.
+async fn plan(
+    store: &dyn ObjectStore,
+    path: &Path,
+    target: &Path,
+    how: How,
+    force: bool,
+) -> Result<Vec<Transfer<Path, Path>>> {
+    if target.prefix_matches(path) {
+        return Err(CliError::new(format!("/{target} is /{path} itself, or in it")));
     }
-    Ok(())
+    let is_guarded = how == How::Move && !force;
+    if is_guarded {
+        check_removal(store, path, "move").await?;
+    }
+    let recursive = how != How::Copy { recursive: false };
+    let missing = || format!("there is no file or directory /{path}");
+    let transfer = |source: Path| {
+        let below = source.prefix_match(path).into_iter().flatten();
+        let target = below.fold(target.clone(), Path::join);
+        Transfer { source, target }
+    };
+    let files = files_of(store, path, recursive, missing).await?;
+    let transfers: Vec<_> = files.into_iter().map(transfer).collect();
+    if is_guarded && transfers.iter().any(|transfer| transfer.source != *path) {
+        check_merge(store, target, &transfers).await?;
+    }
+    Ok(transfers)
+}
+
+/// Refuses to move a directory over files of another one, which the command does not name.
+async fn check_merge(
+    store: &dyn ObjectStore,
+    directory: &Path,
+    transfers: &[Transfer<Path, Path>],
+) -> Result<()> {
+    let existing: BTreeSet<Path> =
+        store.list(Some(directory)).map_ok(|meta| meta.location).try_collect().await?;
+    match transfers.iter().find(|transfer| existing.contains(&transfer.target)) {
+        Some(Transfer { source, target }) => Err(CliError::new(format!(
+            "/{source} would replace /{target}: choose another destination, or replace the files \
+             of /{directory} with --force; nothing was changed"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Refuses transfers whose outcome depends on their order.
+fn check_overlap(transfers: &[Transfer<Path, Path>], how: How) -> Result<()> {
+    let mut sources = BTreeSet::new();
+    for Transfer { source, .. } in transfers {
+        if !sources.insert(source) && how == How::Move {
+            return Err(CliError::new(format!(
+                "/{source} would be moved twice: name either it or its directory; nothing was \
+                 changed"
+            )));
+        }
+    }
+    match transfers.iter().find(|transfer| sources.contains(&transfer.target)) {
+        Some(Transfer { source, target }) => Err(CliError::new(format!(
+            "/{source} would replace /{target}, which is a source too: choose another \
+             destination; nothing was changed"
+        ))),
+        None => Ok(()),
+    }
 }

@@ -4,38 +4,38 @@ use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
-use super::paths::{file, is_directory};
+use super::each;
+use super::guard::check_removal;
+use super::paths::{expand, file, is_directory};
 use crate::cli::error::{CliError, Result};
 
-/// What a cluster keeps for itself: checkpoints and the catalog.
-const OWN_DIRECTORIES: [&str; 2] = ["jobs", "catalog"];
-
-/// Refuses to remove what the cluster itself needs.
-pub(super) async fn check_not_needed(store: &dyn ObjectStore, path: &Path) -> Result<()> {
-    for own in OWN_DIRECTORIES.map(Path::from) {
-        let needed = if path.prefix_matches(&own) {
-            path
-        } else if own.prefix_matches(path) && store.list(Some(&own)).next().await.is_some() {
-            &own
-        } else {
-            continue;
-        };
-        let text = "is where the cluster keeps what it needs: remove it with --force";
-        return Err(CliError::new(format!("/{needed} {text}")));
-    }
-    Ok(())
-}
-
-/// Removes a file, or a directory where that is asked for.
-pub(super) async fn remove(
+/// Removes what paths and patterns name. Nothing is removed if one of them reaches system data
+/// and `force` is not set; a path that names nothing does not stop the others.
+pub(super) async fn remove_all(
     store: &dyn ObjectStore,
-    path: &Path,
+    texts: &[String],
     recursive: bool,
     force: bool,
 ) -> Result<()> {
+    let mut paths = Vec::new();
+    let expanded = each(texts, async |text| {
+        paths.extend(expand(store, text).await?);
+        Ok(())
+    })
+    .await;
+    // Overlapping patterns name a file twice, or a directory and the files in it.
+    paths.sort_by(|one, other| one.parts().cmp(other.parts()));
+    paths.dedup_by(|path, kept| path == kept || (recursive && path.prefix_matches(kept)));
     if !force {
-        check_not_needed(store, path).await?;
+        for path in &paths {
+            check_removal(store, path, "remove").await?;
+        }
     }
+    each(&paths, async |path| remove(store, path, recursive).await).await.and(expanded)
+}
+
+/// Removes a file, or a directory if `recursive` is set.
+async fn remove(store: &dyn ObjectStore, path: &Path, recursive: bool) -> Result<()> {
     let inside: BoxStream<'static, object_store::Result<Path>> =
         store.list(Some(path)).map_ok(|meta| meta.location).boxed();
     if recursive {

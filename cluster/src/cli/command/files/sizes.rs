@@ -7,7 +7,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::write_results;
+use crate::cli::output::write_text;
 
 /// Shows the bytes and files below a path, and below each directory directly in it.
 pub(super) async fn sizes(store: &dyn ObjectStore, path: &Path) -> Result<()> {
@@ -36,5 +36,5 @@ pub(super) async fn sizes(store: &dyn ObjectStore, path: &Path) -> Result<()> {
         let unit = if files == 1 { "file" } else { "files" };
         format!("{bytes:>15}  {files:>9} {unit:<5}  /{path}\n")
     };
-    write_results(sizes.into_iter().map(line).collect::<String>().as_bytes())
+    write_text(&sizes.into_iter().map(line).collect::<String>())
 }

@@ -7,9 +7,9 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _};
 
 use super::paths::{Entry, entry, file};
+use super::show_content;
 use crate::cli::error::Result;
 use crate::cli::execute::complain;
-use crate::cli::output::write_results;
 use crate::fs::RemoteStore;
 
 /// How much is read at a time in the search for the beginning of a line.
@@ -74,10 +74,5 @@ async fn show(store: &dyn ObjectStore, path: &Path, range: Range<u64>) -> Result
     if range.is_empty() {
         return Ok(());
     }
-    let mut bytes =
-        store.get_opts(path, GetOptions::new().with_range(Some(range))).await?.into_stream();
-    while let Some(piece) = bytes.try_next().await? {
-        write_results(&piece)?;
-    }
-    Ok(())
+    show_content(store.get_opts(path, GetOptions::new().with_range(Some(range))).await?).await
 }

@@ -8,7 +8,7 @@ use object_store::path::Path;
 
 use super::paths::entry;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::write_results;
+use crate::cli::output::write_text;
 
 /// What is in a directory, by name.
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub(super) async fn tree(store: &dyn ObjectStore, path: &Path) -> Result<()> {
     }
     let mut text = format!("/{path}\n");
     root.draw("", &mut text);
-    write_results(text.as_bytes())
+    write_text(&text)
 }
 
 impl Tree {
