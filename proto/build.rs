@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "chunks.proto",
     "client.proto",
     "files.proto",
@@ -13,6 +13,7 @@ const FILES: [&str; 11] = [
     "masters.proto",
     "membership.proto",
     "monitor.proto",
+    "session.proto",
     "worker.proto",
 ];
 

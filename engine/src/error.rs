@@ -72,10 +72,11 @@ pub enum Error {
         /// What does not fit.
         reason: String,
     },
-    /// The worker's memory budget is used up. The job fails; a larger budget, a shorter
+    /// The job's own memory limit is reached on a worker. The job fails; a larger limit, a shorter
     /// `state.ttl` or more workers help.
     #[error(
-        "{operator} holds {held_bytes} bytes of state, over the worker's budget of {budget_bytes} bytes"
+        "{operator} holds {held_bytes} bytes of state, over the worker's budget of {budget_bytes} bytes \
+         for this job; raise it with SET 'state.memory-budget'"
     )]
     Memory {
         /// The operator that asked for more.
@@ -84,6 +85,23 @@ pub enum Error {
         held_bytes: usize,
         /// `state.memory-budget`.
         budget_bytes: usize,
+    },
+    /// The memory limit that all jobs and queries of a process share is reached. The job fails; a
+    /// larger limit, fewer jobs or more workers help.
+    #[error(
+        "{operator} holds {held_bytes} bytes of state, over the process's memory limit of \
+         {limit_bytes} bytes, of which other jobs and queries hold {other_jobs_bytes}; raise it with \
+         --memory-limit or RAINSTORM_MEMORY_LIMIT, or add workers"
+    )]
+    ProcessMemory {
+        /// The operator of this job that holds most.
+        operator: String,
+        /// What it holds.
+        held_bytes: usize,
+        /// What all other jobs and queries of the process hold.
+        other_jobs_bytes: usize,
+        /// `--memory-limit`.
+        limit_bytes: usize,
     },
     /// The peer of a channel is gone because its task ended or failed. The attempt is over; its
     /// cause is reported by that peer.
@@ -165,7 +183,10 @@ impl Error {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Compute { .. } | Self::MalformedRow { .. } => ErrorKind::Data,
-            Self::Invalid(_) | Self::Restore { .. } | Self::Memory { .. } => ErrorKind::Invalid,
+            Self::Invalid(_)
+            | Self::Restore { .. }
+            | Self::Memory { .. }
+            | Self::ProcessMemory { .. } => ErrorKind::Invalid,
             Self::Storage { source, .. } => kind_of(source.as_ref()),
             Self::Io { source, .. } => kind_of(source.as_ref()),
             Self::Closed | Self::Cancelled => ErrorKind::Unavailable,

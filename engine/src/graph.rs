@@ -93,7 +93,7 @@ impl Default for JobSettings {
             idle_timeout: None,
             stays_open: None,
             buffer_timeout: Duration::from_millis(5),
-            memory_budget_bytes: 8 << 30,
+            memory_budget_bytes: crate::memory::NO_JOB_LIMIT,
             state_ttl: None,
             key_groups: 256,
             restarts: RestartStrategy::default(),

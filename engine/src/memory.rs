@@ -1,14 +1,24 @@
-//! The worker's budget for operator state.
+//! Memory budgets for operator state: one per job on a worker, within one for the whole process.
+
+mod machine;
+mod process;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub use self::machine::default_process_limit;
+pub use self::process::ProcessBudget;
 use crate::{Error, Result};
+
+/// The limit of a job without `state.memory-budget`: only the limit of the process applies.
+pub const NO_JOB_LIMIT: usize = usize::MAX;
 
 /// A number of bytes shared by the tasks of one job on one worker.
 #[derive(Debug)]
 pub struct MemoryBudget {
     limit_bytes: usize,
+    /// The budget that this job shares with others.
+    process: Option<Arc<ProcessBudget>>,
     books: Mutex<Books>,
 }
 
@@ -52,7 +62,7 @@ impl Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        self.budget.books().change(&[self.holding], &[]);
+        drop(self.budget.record(&[self.holding], &[]));
     }
 }
 
@@ -72,10 +82,28 @@ impl Books {
 }
 
 impl MemoryBudget {
-    /// Makes a budget of `limit_bytes`.
+    /// Makes a budget of `limit_bytes` that is independent of all others.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes, books: Mutex::default() }
+        Self { limit_bytes, process: None, books: Mutex::default() }
+    }
+
+    /// Makes a budget of `limit_bytes` that also counts towards the limit of this process.
+    #[must_use]
+    pub fn in_process(limit_bytes: usize) -> Self {
+        Self::within(ProcessBudget::global(), limit_bytes)
+    }
+
+    fn within(process: &Arc<ProcessBudget>, limit_bytes: usize) -> Self {
+        process.add_job();
+        Self { limit_bytes, process: Some(Arc::clone(process)), books: Mutex::default() }
+    }
+
+    /// Returns the most that the job can hold if it is alone in its process, in bytes.
+    #[must_use]
+    pub fn limit_bytes(&self) -> usize {
+        let process = self.process.as_ref().map_or(usize::MAX, |process| process.limit_bytes());
+        self.limit_bytes.min(process)
     }
 
     /// Returns what is held now, in bytes.
@@ -111,28 +139,54 @@ impl MemoryBudget {
     /// Puts what is held `now` in the place of what was `before`.
     ///
     /// # Errors
-    /// `Memory` where it has become more and the sum is over the budget. It names what holds most
-    /// of all, whoever took the last bytes; the change is counted all the same.
+    /// `Memory` or `ProcessMemory` if it has grown and the sum is over the job's or the process's
+    /// limit. The error names the job's largest holder. The change is counted all the same.
     pub fn change(&self, before: &[Holding], now: &[Holding]) -> Result<()> {
         let sum = |holdings: &[Holding]| holdings.iter().map(|holding| holding.1).sum::<usize>();
-        let mut books = self.books();
-        books.change(before, now);
-        if books.held_bytes <= self.limit_bytes || sum(now) <= sum(before) {
+        let books = self.record(before, now);
+        let is_over = books.held_bytes > self.limit_bytes;
+        let full = self.process.as_ref().filter(|process| !process.admits(books.held_bytes));
+        if (!is_over && full.is_none()) || sum(now) <= sum(before) {
             return Ok(());
         }
         let most = books.by_holder.iter().max_by_key(|(_, bytes)| **bytes);
         let (holder, held_bytes) = most.map_or(("none", 0), |(holder, bytes)| (*holder, *bytes));
         let others = books.held_bytes - held_bytes;
-        Err(Error::Memory {
-            operator: format!("{holder} (others {others} bytes)"),
-            held_bytes,
-            budget_bytes: self.limit_bytes,
+        let operator = format!("{holder} (others {others} bytes)");
+        Err(match full.filter(|_| !is_over) {
+            Some(process) => Error::ProcessMemory {
+                operator,
+                held_bytes,
+                other_jobs_bytes: process.held_bytes().saturating_sub(books.held_bytes),
+                limit_bytes: process.limit_bytes(),
+            },
+            None => Error::Memory { operator, held_bytes, budget_bytes: self.limit_bytes },
         })
+    }
+
+    /// Counts a change for the job and for its process.
+    fn record(&self, before: &[Holding], now: &[Holding]) -> MutexGuard<'_, Books> {
+        let mut books = self.books();
+        let held_before = books.held_bytes;
+        books.change(before, now);
+        if let Some(process) = &self.process {
+            process.resize(held_before, books.held_bytes);
+        }
+        books
     }
 
     fn books(&self) -> MutexGuard<'_, Books> {
         // Nothing panics while the lock is held, and books are whole after each change.
         self.books.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for MemoryBudget {
+    fn drop(&mut self) {
+        // Tasks that fail or are cancelled do not release what they hold.
+        if let Some(process) = &self.process {
+            process.remove_job(self.held_bytes());
+        }
     }
 }
 
@@ -149,6 +203,32 @@ mod tests {
         assert!(refused.starts_with("GroupAggregate (others 40 bytes) holds 70"), "{refused}");
         budget.resize("Source", 40, 35).unwrap();
         assert_eq!((budget.held_bytes(), budget.peak_bytes()), (105, 110));
+    }
+
+    #[test]
+    fn jobs_share_the_limit_of_their_process() {
+        let process = Arc::new(ProcessBudget::new(800));
+        let [large, small] = [(); 2].map(|()| MemoryBudget::within(&process, NO_JOB_LIMIT));
+        large.resize("Join", 0, 700).unwrap();
+        small.resize("Sort", 0, 150).expect("a job below its fair share has some grace");
+        let refused = large.resize("Join", 700, 701).unwrap_err().to_string();
+        assert!(refused.contains("memory limit of 800 bytes"), "{refused}");
+        assert!(refused.contains("queries hold 150; raise it with --memory-limit"), "{refused}");
+        assert!(small.resize("Sort", 150, 300).is_err(), "the grace is bounded");
+        drop(large);
+        small.resize("Sort", 300, 800).unwrap();
+        drop(small);
+        assert_eq!(process.held_bytes(), 0);
+    }
+
+    #[test]
+    fn a_jobs_own_limit_applies_within_that_of_the_process() {
+        let process = Arc::new(ProcessBudget::new(800));
+        let job = Arc::new(MemoryBudget::within(&process, 100));
+        let refused = job.hold("Join", 101).unwrap_err().to_string();
+        assert!(refused.ends_with("raise it with SET 'state.memory-budget'"), "{refused}");
+        assert_eq!((process.held_bytes(), job.limit_bytes()), (0, 100));
+        assert_eq!(MemoryBudget::within(&process, 900).limit_bytes(), 800);
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub enum SqlErrorCode {
     Exists,
     /// A defect of the planner.
     Internal,
+    /// Planning was cancelled.
+    Cancelled,
 }
 
 impl SqlErrorCode {
@@ -56,6 +58,7 @@ impl SqlErrorCode {
             Self::InvalidStatement => "invalid_statement",
             Self::Exists => "exists",
             Self::Internal => "internal",
+            Self::Cancelled => "cancelled",
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Scripts, statement by statement.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use rainstorm_engine::function::{Registry, registry};
 use rainstorm_engine::time::ClockRef;
@@ -14,11 +16,15 @@ use crate::parse::{self, Template};
 use crate::query::{self, BoundInsert};
 use crate::resolve::resolve_query;
 use crate::restore;
-use crate::script::{Script, Step};
+use crate::script::{Script, Step, TimedStep};
 use crate::session::{QueryContext, Session};
 use crate::settings::{InvalidSetting, SetOutcome};
 use crate::show;
 use crate::statement::{Insert, ObjectKind, ParsedStatement, Show, Statement};
+use crate::visit::{CancelScope, check_cancelled};
+
+/// The least time that parsing gets, so that a tiny `statement-timeout` cannot prevent its own RESET.
+const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Plans scripts.
 ///
@@ -69,6 +75,26 @@ impl Planner {
     /// All parse errors of the script, or all complaints about its first statement that has any;
     /// the session is then as it was.
     pub fn plan(&self, session: &mut Session, script: &Script) -> Result<Vec<Step>, SqlErrors> {
+        let steps = self.plan_cancellable(session, script, &Arc::default(), &|_| {})?;
+        Ok(steps.into_iter().map(|timed| timed.step).collect())
+    }
+
+    /// Plans a script as [`plan`](Self::plan) does, and fails soon after `cancelled` is set.
+    ///
+    /// The planner has no timer. It calls `begin` before each statement with the time that the
+    /// statement may take, and the caller sets `cancelled` if that passes before the next call.
+    ///
+    /// # Errors
+    /// As [`plan`](Self::plan), or one with the code [`SqlErrorCode::Cancelled`].
+    pub fn plan_cancellable(
+        &self,
+        session: &mut Session,
+        script: &Script,
+        cancelled: &Arc<AtomicBool>,
+        begin: &dyn Fn(Option<Duration>),
+    ) -> Result<Vec<TimedStep>, SqlErrors> {
+        let _scope = CancelScope::enter(cancelled);
+        begin(session.settings.statement_timeout().map(|timeout| timeout.max(PARSE_TIMEOUT_MIN)));
         let template = Template::new(&script.text, &script.variables)?;
         let plan = || {
             let statements = parse::parse_script(template.text())?;
@@ -80,12 +106,17 @@ impl Planner {
                     let span = if error.line == 0 { text() } else { None };
                     error.or_at(span.unwrap_or(statement.span))
                 };
+                check_cancelled()?;
+                begin(run.timeout_of(&statement.statement));
                 run.statement(statement)
                     .map_err(|errors| SqlErrors(errors.0.into_iter().map(place).collect()))?;
             }
             run.finish()
         };
-        let (planned, steps) = plan().map_err(|errors| template.locate(errors))?;
+        let planned = plan();
+        // A rule that was interrupted may have been reported as another error, or ignored.
+        check_cancelled()?;
+        let (planned, steps) = planned.map_err(|errors| template.locate(errors))?;
         *session = planned;
         Ok(steps)
     }
@@ -105,7 +136,7 @@ struct ScriptPlanner<'a> {
     planner: &'a Planner,
     base_directory: &'a str,
     session: Session,
-    steps: Vec<Step>,
+    steps: Vec<TimedStep>,
     /// INSERTs that will be one job.
     pending: Vec<BoundInsert>,
     /// INSERTs of jobs that never end. They run beside what follows.
@@ -124,7 +155,7 @@ impl<'a> ScriptPlanner<'a> {
         }
     }
 
-    fn finish(mut self) -> Result<(Session, Vec<Step>), SqlErrors> {
+    fn finish(mut self) -> Result<(Session, Vec<TimedStep>), SqlErrors> {
         self.flush()?;
         Ok((self.session, self.steps))
     }
@@ -189,7 +220,15 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     fn push(&mut self, step: Step) {
-        self.steps.push(step);
+        self.steps.push(TimedStep { step, timeout: self.session.settings.statement_timeout() });
+    }
+
+    /// Returns how long the planning of a statement may take. SET and RESET never time out, except
+    /// while they complete the planning of earlier INSERTs.
+    fn timeout_of(&self, statement: &Statement) -> Option<Duration> {
+        let is_setting = matches!(statement, Statement::Set { .. } | Statement::Reset(_));
+        let timeout = self.session.settings.statement_timeout();
+        timeout.filter(|_| !is_setting || !self.pending.is_empty())
     }
 
     /// INSERTs before it are bound already, so that nothing is taken away from them.
@@ -317,7 +356,7 @@ impl<'a> ScriptPlanner<'a> {
         self.flush()?;
         self.statement(&ParsedStatement { statement: statement.clone(), span })?;
         self.flush()?;
-        match self.steps.last_mut() {
+        match self.steps.last_mut().map(|timed| &mut timed.step) {
             Some(Step::Batch { analyzed, .. }) => *analyzed = true,
             Some(Step::Job(job)) if job.bounded => job.analyzed = true,
             _ => {
@@ -373,6 +412,8 @@ fn check_set(inserts: &[BoundInsert]) -> Result<(), SqlErrors> {
     SqlErrors::check(errors)
 }
 
+#[cfg(test)]
+mod cancel_tests;
 #[cfg(test)]
 mod catalog_tests;
 #[cfg(test)]

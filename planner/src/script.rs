@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -61,6 +62,15 @@ pub enum Step {
     },
     /// A streaming job: the INSERTs of one step, or one SELECT.
     Job(Box<JobPlan>),
+}
+
+/// A step and the `statement-timeout` that was set when it was planned.
+#[derive(Debug)]
+pub struct TimedStep {
+    /// The step.
+    pub step: Step,
+    /// `None` if there is no timeout.
+    pub timeout: Option<Duration>,
 }
 
 /// A job to be run.

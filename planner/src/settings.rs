@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_engine::graph::{JobSettings, RestartStrategy};
+use rainstorm_engine::memory::NO_JOB_LIMIT;
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::keys::PARALLELISM_MAX;
@@ -14,7 +15,7 @@ use self::keys::{
     ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BUFFER_TIMEOUT, CALM, CHECKPOINT_INTERVAL,
     FAILED_CHECKPOINTS, FIRST_PAUSE, FIXED_PAUSE, IDLE_TIMEOUT, KEYS, Key, Kind, LONGEST_PAUSE,
     MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, PAUSE_FACTOR, RATE_FAILURES, RATE_INTERVAL,
-    RATE_PAUSE, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL, STAYS_OPEN,
+    RATE_PAUSE, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL, STATEMENT_TIMEOUT, STAYS_OPEN,
 };
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
@@ -169,6 +170,12 @@ impl Settings {
         Some(self.value(NAME)).filter(|name| !name.is_empty())
     }
 
+    /// Returns `statement-timeout`; `None` if there is no timeout.
+    #[must_use]
+    pub fn statement_timeout(&self) -> Option<Duration> {
+        self.duration(STATEMENT_TIMEOUT)
+    }
+
     /// Returns `table.exec.arithmetic-overflow`.
     pub(crate) fn overflow(&self) -> Overflow {
         match self.value(ARITHMETIC_OVERFLOW).to_ascii_lowercase().as_str() {
@@ -197,8 +204,7 @@ impl Settings {
             idle_timeout: self.duration(IDLE_TIMEOUT),
             buffer_timeout: self.duration(BUFFER_TIMEOUT).unwrap_or_default(),
             memory_budget_bytes: parse_memory(self.value(MEMORY_BUDGET))
-                .expect("values are checked when they are set")
-                as usize,
+                .map_or(NO_JOB_LIMIT, |bytes| bytes as usize),
             stays_open: self.duration(STAYS_OPEN),
             state_ttl: self.duration(STATE_TTL),
             key_groups: self.number(MAX_PARALLELISM) as u16,

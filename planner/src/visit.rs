@@ -4,6 +4,8 @@
 //! and each rule: that was more than half of what there was to compile of this crate. Here visitors and
 //! rules are behind pointers, which makes it one walk of each kind.
 
+mod cancel;
+
 use std::ops::ControlFlow;
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -13,6 +15,9 @@ use sqlparser::ast::{
     Expr, ObjectName, Query, Select, Statement, TableFactor, ValueWithSpan, Visit, VisitMut,
     Visitor, VisitorMut,
 };
+
+pub(crate) use self::cancel::{CancelScope, check_cancelled};
+use crate::error::fail;
 
 /// Makes the function that has a visitor of any kind walk through a tree.
 macro_rules! walk {
@@ -144,19 +149,29 @@ pub(crate) trait Rewrite: Sized {
 /// A rule behind a pointer.
 type Rule<'r, T> = &'r mut dyn FnMut(T) -> Result<Transformed<T>>;
 
+/// Makes a rule fail once planning is cancelled.
+fn cancellable<T>(
+    mut rule: impl FnMut(T) -> Result<Transformed<T>>,
+) -> impl FnMut(T) -> Result<Transformed<T>> {
+    move |part| {
+        check_cancelled().map_err(fail)?;
+        rule(part)
+    }
+}
+
 impl Rewrite for PlannedExpr {
     fn rewrite_up(
         self,
-        mut rule: impl FnMut(Self) -> Result<Transformed<Self>>,
+        rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_up(&mut rule as Rule<'_, Self>)
+        self.transform_up(&mut cancellable(rule) as Rule<'_, Self>)
     }
 
     fn rewrite_down(
         self,
-        mut rule: impl FnMut(Self) -> Result<Transformed<Self>>,
+        rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_down(&mut rule as Rule<'_, Self>)
+        self.transform_down(&mut cancellable(rule) as Rule<'_, Self>)
     }
 }
 
@@ -164,15 +179,15 @@ impl Rewrite for PlannedExpr {
 impl Rewrite for LogicalPlan {
     fn rewrite_up(
         self,
-        mut rule: impl FnMut(Self) -> Result<Transformed<Self>>,
+        rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_up_with_subqueries(&mut rule as Rule<'_, Self>)
+        self.transform_up_with_subqueries(&mut cancellable(rule) as Rule<'_, Self>)
     }
 
     fn rewrite_down(
         self,
-        mut rule: impl FnMut(Self) -> Result<Transformed<Self>>,
+        rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>> {
-        self.transform_down_with_subqueries(&mut rule as Rule<'_, Self>)
+        self.transform_down_with_subqueries(&mut cancellable(rule) as Rule<'_, Self>)
     }
 }

@@ -1,6 +1,7 @@
 //! Rainstorm's messages on the wire: generated code, no logic.
 //!
 //! - [`client`]: what people's programs ask of the master
+//! - [`session`]: how clients save and restore their sessions
 //! - [`master`]: what workers tell the master
 //! - [`membership`]: what nodes tell each other of who is there
 //! - [`worker`]: what the master tells workers, and rows between workers
@@ -46,6 +47,8 @@ generated! {
     membership = "rainstorm.membership.v1";
     /// Measures of tasks and nodes.
     monitor = "rainstorm.monitor.v1";
+    /// Sessions, for clients.
+    session = "rainstorm.session.v1";
     /// Workers, for the master and for each other.
     worker = "rainstorm.worker.v1";
 }

@@ -2,6 +2,7 @@
 
 mod files;
 mod logs;
+mod memory;
 mod nexmark;
 mod nodes;
 
@@ -15,6 +16,7 @@ use rainstorm_proto::client::Restore;
 
 pub(crate) use self::files::{Fs, FsCommand, FsTarget};
 pub(crate) use self::logs::{Import, LogFormat, Logs, LogsCommand};
+pub(crate) use self::memory::{MEMORY_LIMIT_VARIABLE, MemoryLimit};
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
@@ -187,6 +189,9 @@ pub(crate) struct ScriptOptions {
     /// Tasks per operator; default: one per slot of the cluster
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) parallelism: Option<u32>,
+    /// Cancel a query or bounded INSERT that takes longer, such as '30 s'; never a submitted job
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) statement_timeout: Option<Duration>,
 }
 
 /// Which job.

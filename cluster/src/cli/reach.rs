@@ -10,10 +10,11 @@ use rainstorm_proto::masters::DescribeRequest;
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListReply, ListRequest, MemberStatus};
+use rainstorm_proto::session::sessions_client::SessionsClient;
 use tonic::Code;
 
 use super::Context;
-use super::args::Target;
+use super::args::{MemoryLimit, Target};
 use super::error::{CliError, Result, breaks_off};
 use crate::deadline::{Connection, limited};
 use crate::dial::{self, Caller, Route};
@@ -32,16 +33,31 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A cluster that answers.
 pub(crate) struct Reached {
     pub(crate) client: ClientClient<Connection>,
+    pub(crate) sessions: SessionsClient<Connection>,
     /// Where its master listens, for messages.
     pub(crate) address: String,
+    /// The nodes that are asked for the next leader.
+    contacts: Vec<String>,
     /// The cluster in this process, if it is here.
     embedded: Option<Cluster>,
 }
 
 impl Reached {
+    /// Connects to the current leader.
+    ///
+    /// # Errors
+    /// If no known node answers, or none leads.
+    pub(crate) async fn reconnect(&mut self, context: &Context) -> Result<()> {
+        // The last leader is asked last: it may accept connections and never answer.
+        self.contacts.sort_by_key(|contact| *contact == self.address);
+        let reached = reach(self.contacts.join(","), context).await?;
+        *self = Self { embedded: self.embedded.take(), ..reached };
+        Ok(())
+    }
+
     /// Stops the cluster if it is in this process.
     pub(crate) async fn close(self) {
-        drop(self.client);
+        drop((self.client, self.sessions));
         if let Some(cluster) = self.embedded {
             cluster.stop().await;
         }
@@ -77,6 +93,7 @@ async fn reach_or_start_at_leisure(
             target.data.display()
         )));
     }
+    MemoryLimit::from_environment().map_err(CliError::new)?.apply();
     let key = context.key.clone();
     let config =
         embedded::Config { standard_input, key, ..embedded::Config::new(target.data.clone()) };
@@ -147,9 +164,15 @@ pub(crate) async fn reach_leader(
 }
 
 async fn reach(address: String, context: &Context) -> Result<Reached> {
-    let (channel, leader, _) = lead(address, context).await?;
+    let mut contacts: Vec<_> = address.split(',').map(|it| it.trim().to_owned()).collect();
+    let (channel, leader, members) = lead(address, context).await?;
+    contacts.extend(masters(&members).map(|master| master.address.clone()));
+    contacts.sort_unstable();
+    contacts.dedup();
+    let sessions =
+        SessionsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let client = ClientClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    Ok(Reached { client, address: leader, embedded: None })
+    Ok(Reached { client, sessions, address: leader, contacts, embedded: None })
 }
 
 /// Returns where the master is that leads, unless that is the node at an address itself.

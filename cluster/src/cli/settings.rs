@@ -20,6 +20,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, Command};
 use toml::{Table, Value};
 
+use super::args::MEMORY_LIMIT_VARIABLE;
 use super::error::{CliError, Result};
 use super::output::{Format, show_batch, write_results};
 
@@ -71,9 +72,19 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "log-retention", variable: "RAINSTORM_LOG_RETENTION", commands: NODES },
     Setting { name: "log-size", variable: "RAINSTORM_LOG_SIZE", commands: NODES },
     Setting { name: "master", variable: "RAINSTORM_MASTER", commands: ALL },
+    Setting {
+        name: "memory-limit",
+        variable: MEMORY_LIMIT_VARIABLE,
+        commands: &["master", "worker", "local"],
+    },
     Setting { name: "metrics-listen", variable: "RAINSTORM_METRICS_LISTEN", commands: NODES },
     Setting { name: "name", variable: "RAINSTORM_NAME", commands: NODES },
     Setting { name: "slots", variable: "RAINSTORM_SLOTS", commands: &["worker", "local"] },
+    Setting {
+        name: "statement-timeout",
+        variable: "RAINSTORM_STATEMENT_TIMEOUT",
+        commands: &["sql", "run"],
+    },
     Setting { name: "workers", variable: "RAINSTORM_WORKERS", commands: &["local"] },
     Setting { name: "weight", variable: "RAINSTORM_WEIGHT", commands: NODES },
     Setting { name: "zone", variable: "RAINSTORM_ZONE", commands: NODES },

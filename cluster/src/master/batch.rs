@@ -1,7 +1,8 @@
-//! Queries that the master answers by itself, in batch.
+//! Batch queries, which the master answers itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures::TryStreamExt;
 use rainstorm_engine::Error;
@@ -14,66 +15,80 @@ use rainstorm_proto::client::{Progress, RowsFinished};
 
 use super::analyze::show_plan;
 use super::events::{Events, Stop, rows_started, send, send_rows};
-use super::planning::Planning;
+use super::statements::{LISTING_DELAY, Listing, Statements};
 use crate::identity::unique_id;
+use crate::job::JobState;
 
-/// Runs them on the threads that plan.
+/// The system table that lists jobs.
+const JOBS_TABLE: &str = "rainstorm.jobs";
+/// How long a query of that table runs before it is listed: it should not find itself there.
+const JOBS_TABLE_DELAY: Duration = Duration::from_secs(5);
+
+/// A batch query and how to run it.
+pub(super) struct BatchStep<'a> {
+    pub(super) query: &'a BatchQuery,
+    pub(super) memory_budget_bytes: usize,
+    /// Whether measurements are shown instead of rows.
+    pub(super) analyzed: bool,
+    pub(super) timeout: Option<Duration>,
+    /// The name of its script, if that has one.
+    pub(super) name: Option<&'a str>,
+}
+
+/// Runs batch queries. The engine gives each one its own threads.
 pub(super) struct BatchQueries {
     connectors: ConnectorContext,
-    planning: Planning,
+    statements: Arc<Statements>,
 }
 
 impl BatchQueries {
-    pub(super) fn new(connectors: ConnectorContext, planning: Planning) -> Self {
-        Self { connectors, planning }
+    pub(super) fn new(connectors: ConnectorContext, statements: &Arc<Statements>) -> Self {
+        Self { connectors, statements: Arc::clone(statements) }
     }
 
-    /// Runs a query and shows its rows.
-    pub(super) async fn run(
+    /// Runs a query and sends its result, unless it is stopped first.
+    pub(super) async fn run(&self, step: BatchStep<'_>, events: &Events) -> Result<(), Stop> {
+        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name } = step;
+        let _permit = self.statements.queries.admit()?;
+        let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
+        let rows_out = AtomicU64::new(0);
+        let answer = async {
+            if !analyzed {
+                return self.send_result(query, &memory, &rows_out, events).await;
+            }
+            let text = batch_query::analyze(query, &self.connectors, &memory).await;
+            show_plan("batch plan", &text.map_err(Error::of_query)?, events).await
+        };
+        let reads_jobs = batch_query::reads_table(query, JOBS_TABLE);
+        let delay = if reads_jobs { JOBS_TABLE_DELAY } else { LISTING_DELAY };
+        let listing = Listing { name, state: JobState::Running, delay, rows_out: &rows_out };
+        let answer = self.statements.with_timeout(timeout, Box::pin(answer));
+        self.statements.supervise(listing, events, answer).await
+    }
+
+    async fn send_result(
         &self,
-        query: Arc<BatchQuery>,
-        memory_budget_bytes: usize,
+        query: &BatchQuery,
+        memory: &Arc<MemoryBudget>,
+        rows_out: &AtomicU64,
         events: &Events,
     ) -> Result<(), Stop> {
-        let connectors = self.connectors.clone();
-        let failed = |error| Stop::from(Error::of_query(error));
         let skipped_rows = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&skipped_rows);
-        let memory = Arc::new(MemoryBudget::new(memory_budget_bytes));
-        let answer = async move { batch_query::run(&query, &connectors, &counter, &memory).await };
-        let mut rows = self.planning.spawn(answer).await?.map_err(failed)?;
+        let rows = batch_query::run(query, &self.connectors, &skipped_rows, memory).await;
+        let mut rows = rows.map_err(Error::of_query)?;
         let schema = rows.schema();
         send(events, rows_started(&schema, None, true)?).await?;
-        while let Some(batch) = rows.try_next().await.map_err(failed)? {
+        while let Some(batch) = rows.try_next().await.map_err(Error::of_query)? {
             send_rows(events, &batch).await?;
+            rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
         }
         let skipped_rows = skipped_rows.load(Ordering::Relaxed);
         if skipped_rows > 0 {
-            // No job: an id that no other news has.
+            // The client adds up progress by job id, so the id only has to be unique.
             let job_id = unique_id().to_string();
             let progress = Progress { job_id, skipped_rows, ..Progress::default() };
             send(events, Event::Progress(progress)).await?;
         }
         send(events, Event::RowsFinished(RowsFinished {})).await
-    }
-
-    /// Runs a query and shows what it did.
-    pub(super) async fn analyze(
-        &self,
-        query: Arc<BatchQuery>,
-        memory_budget_bytes: usize,
-        events: &Events,
-    ) -> Result<(), Stop> {
-        let connectors = self.connectors.clone();
-        let memory = Arc::new(MemoryBudget::new(memory_budget_bytes));
-        let client = events.clone();
-        let analyzed = self.planning.spawn(async move {
-            tokio::select! {
-                text = batch_query::analyze(&query, &connectors, &memory) => Ok(text),
-                () = client.closed() => Err(Stop::Gone),
-            }
-        });
-        let text = analyzed.await??.map_err(Error::of_query)?;
-        show_plan("batch plan", &text, events).await
     }
 }

@@ -205,12 +205,19 @@ impl Jobs {
         let (job, receiver) = Job::new(id, self.leader_epoch, run, script, durable, now);
         let job = Arc::new(job);
         jobs.push(Arc::clone(&job));
-        if jobs.len() > REMEMBERED_JOBS
-            && let Some(oldest) = jobs.iter().position(|job| job.state().is_end())
-        {
-            jobs.remove(oldest);
+        if jobs.len() > REMEMBERED_JOBS {
+            // Queries are forgotten first, so that they do not displace the history of INSERTs.
+            let ended = jobs.iter().enumerate().filter(|(_, job)| job.state().is_end());
+            if let Some((oldest, _)) = ended.min_by_key(|(_, job)| job.durable) {
+                jobs.remove(oldest);
+            }
         }
         Ok((job, receiver))
+    }
+
+    /// Removes one job from the list.
+    pub(super) fn unlist(&self, job: &Arc<Job>) {
+        self.lock().retain(|listed| !Arc::ptr_eq(listed, job));
     }
 
     /// Finds the newest job of a name.

@@ -2,7 +2,7 @@
 //!
 //! Each part is given what it works with, and knows none that stands above it here:
 //!
-//! - `client`, `service`: what clients ask, and what workers tell
+//! - `client`, `session_service`, `service`: what clients ask, and what workers tell
 //! - `take_up`, `suspended`: resume the scripts of earlier leaders, or suspend them
 //! - `script`: runs the steps of a script, unless `admission` refuses it
 //! - `batch`, `show_jobs`, `analyze`: steps that are answered without a job
@@ -11,7 +11,8 @@
 //! - `driver`, `lane`: perform what a [`JobManager`](crate::job::JobManager) wants done
 //! - `job`, `jobs`, `past_jobs`, `attempts`: which jobs there are and how they are doing, and which there were
 //! - `submitted`, `scale`: what was asked for
-//! - `plan_script`: plans in the `sessions`, on the threads of `planning`
+//! - `plan_script`: plans in the `sessions` and the `catalog`, on the threads of `planning`
+//! - `statements`: limits, lists and stops planning and batch queries
 //! - `workers`, `absence`: where workers are, and which of them a job has lost
 //! - `events`, `convert`: to and from the wire
 
@@ -22,6 +23,7 @@ mod alongside;
 mod analyze;
 mod attempts;
 mod batch;
+mod catalog;
 mod client;
 mod convert;
 mod driver;
@@ -39,8 +41,10 @@ mod run_record;
 mod scale;
 mod script;
 mod service;
+mod session_service;
 mod sessions;
 mod show_jobs;
+mod statements;
 mod submitted;
 mod suspended;
 mod take_up;
@@ -54,6 +58,7 @@ use rainstorm_engine::Error;
 use rainstorm_proto::client::client_server::ClientServer;
 use rainstorm_proto::master::master_server::MasterServer;
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::session::sessions_server::SessionsServer;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -64,10 +69,11 @@ use self::client::ClientFacing;
 use self::driver::JobRunner;
 use self::jobs::Jobs;
 use self::plan_script::ScriptPlanner;
-use self::planning::Planning;
 use self::rescale::Rescaler;
 use self::script::Scripts;
 use self::service::WorkerFacing;
+use self::session_service::SessionFacing;
+use self::statements::Statements;
 pub(crate) use self::submitted::request as submitted_request;
 use self::workers::Workers;
 use crate::exchange::MAX_MESSAGE_BYTES;
@@ -93,6 +99,13 @@ pub(crate) fn client_service(current: Current) -> ClientServer<ClientFacing> {
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
+/// Returns the service for the sessions of clients.
+pub(crate) fn session_service(current: Current) -> SessionsServer<SessionFacing> {
+    SessionsServer::new(SessionFacing(current))
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
 /// Returns what a node does for workers while it leads.
 pub(crate) fn worker_service(current: Current) -> MasterServer<WorkerFacing> {
     MasterServer::new(WorkerFacing(current))
@@ -106,17 +119,19 @@ fn leading(current: &Current) -> Result<Arc<Master>, Status> {
 }
 
 impl Master {
-    /// Reads the catalog and begins to watch the workers, in a term that no master before led in.
+    /// Begins to watch the workers, in a term that no master before led in.
     ///
     /// # Errors
-    /// Where the catalog cannot be read.
+    /// If the records of earlier masters cannot be read.
     pub(crate) async fn open(node: Context, term: u64) -> Result<Self, Error> {
         let jobs = Arc::new(Jobs::after(past_jobs::list(&node.files).await?, term));
-        let (workers, planning) = (Workers::new(&node), Planning::start()?);
+        let workers = Workers::new(&node);
+        let statements = Arc::new(Statements::new(&node.clock, &jobs));
         let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
-        let planner = Arc::new(ScriptPlanner::open(&node, &workers, &planning).await?);
+        let planner = Arc::new(ScriptPlanner::new(&node, &workers));
         let scripts = Arc::new(Scripts {
-            batch: BatchQueries::new(node.connectors()?, planning),
+            batch: BatchQueries::new(node.connectors()?, &statements),
+            statements,
             runner: JobRunner::new(&node, &workers, &jobs)?,
             rescaler: Rescaler::new(&node.clock, &workers, &jobs, &planner),
             planner,

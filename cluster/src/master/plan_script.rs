@@ -2,22 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use object_store::ObjectStore;
-use rainstorm_engine::Error;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::time::ClockRef;
 use rainstorm_planner::Planner;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
 use rainstorm_proto::client::ExecuteRequest;
 
+use super::catalog::{SharedCatalog, Snapshot};
 use super::events::Stop;
 use super::job_names;
-use super::planning::Planning;
+use super::planning;
 use super::run_record::RunRecord;
-use super::sessions::Sessions;
+use super::sessions::{SessionState, Sessions};
 use super::workers::Workers;
 use crate::job::Failure;
 use crate::node::Context;
@@ -25,12 +27,18 @@ use crate::node::Context;
 /// Setting under which the number of tasks per operator is found.
 const PARALLELISM: &str = "parallelism.default";
 /// Setting that names a job.
-const JOB_NAME: &str = "pipeline.name";
+pub(super) const JOB_NAME: &str = "pipeline.name";
+/// Setting that limits how long a statement may take.
+const STATEMENT_TIMEOUT: &str = "statement-timeout";
 
 /// A script that is planned.
 pub(super) struct Planned {
     session: Session,
+    /// What it was planned against, if it belongs to a session.
+    base: Option<(Arc<Snapshot>, Arc<SessionState>)>,
     pub(super) steps: Vec<Step>,
+    /// The `statement-timeout` of each step.
+    pub(super) timeouts: Vec<Option<Duration>>,
     /// The name that `pipeline.name` gives it.
     pub(super) job_name: Option<String>,
     /// What was set before the script.
@@ -64,7 +72,7 @@ impl Again {
     ) -> Result<JobGraph, Stop> {
         let mut session = self.session.clone();
         session.settings.fix_parallelism(parallelism);
-        let planned = planner.plan_in(session, &self.request, &self.kept).await?;
+        let planned = planner.plan_in(session, &self.request, &self.kept, false).await?;
         let jobs = planned.steps.into_iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.graph),
             _ => None,
@@ -77,36 +85,56 @@ impl Again {
 /// Plans scripts for the slots that there are.
 pub(super) struct ScriptPlanner {
     planner: Planner,
-    planning: Planning,
-    sessions: Sessions,
+    clock: ClockRef,
+    pub(super) catalog: SharedCatalog,
+    pub(super) sessions: Sessions,
     workers: Workers,
     files: Arc<dyn ObjectStore>,
 }
 
 impl ScriptPlanner {
-    /// Reads the catalog.
-    ///
-    /// # Errors
-    /// Those of [`Sessions::open`].
-    pub(super) async fn open(
-        node: &Context,
-        workers: &Workers,
-        planning: &Planning,
-    ) -> Result<Self, Error> {
+    pub(super) fn new(node: &Context, workers: &Workers) -> Self {
         let (planner, files) = (Planner::new(&node.clock), Arc::clone(&node.files));
-        let sessions = Sessions::open(Arc::clone(&files), &planner).await?;
-        Ok(Self { planner, planning: planning.clone(), sessions, workers: workers.clone(), files })
+        Self {
+            catalog: SharedCatalog::new(Arc::clone(&files), planner.clone()),
+            sessions: Sessions::default(),
+            clock: Arc::clone(&node.clock),
+            workers: workers.clone(),
+            planner,
+            files,
+        }
     }
 
-    /// Plans the script and keeps what it defines.
+    /// Plans a script without changing anything. Dropping the future cancels the planning.
     pub(super) async fn plan(&self, request: &ExecuteRequest) -> Result<Planned, Stop> {
         if request.session.is_empty() {
             return self.plan_or_restore(Session::default(), request).await;
         }
-        let (state, session) = self.sessions.begin(&request.session).await;
+        let shared = self.catalog.snapshot().await?;
+        let own = self.sessions.begin(&request.session)?;
+        let SessionState { temporary, settings } = (*own).clone();
+        let session = Session { catalog: shared.catalog.clone(), temporary, settings };
         let planned = self.plan_or_restore(session, request).await?;
-        self.sessions.keep(state, &request.session, planned.session.clone()).await?;
-        Ok(planned)
+        Ok(Planned { base: Some((shared, own)), ..planned })
+    }
+
+    /// Keeps the definitions and settings of a planned script. Returns `false`, and keeps nothing, if
+    /// another script has changed the same state in the meantime: then it must be planned again.
+    pub(super) async fn commit(&self, session: &str, planned: &Planned) -> Result<bool, Stop> {
+        let Some((shared, own)) = &planned.base else { return Ok(true) };
+        let Session { catalog, temporary, settings } = &planned.session;
+        let changes_own = *temporary != own.temporary || *settings != own.settings;
+        if changes_own && self.sessions.get(session).is_some_and(|current| current != *own) {
+            return Ok(false);
+        }
+        if *catalog != shared.catalog && !self.catalog.commit(shared, catalog).await? {
+            return Ok(false);
+        }
+        if changes_own {
+            let state = SessionState { temporary: temporary.clone(), settings: settings.clone() };
+            self.sessions.put(session, state);
+        }
+        Ok(true)
     }
 
     /// Plans the script; one that is restored with the settings that it was started with, as far as no
@@ -116,7 +144,8 @@ impl ScriptPlanner {
         session: Session,
         request: &ExecuteRequest,
     ) -> Result<Planned, Stop> {
-        let planned = self.plan_in(session.clone(), request, &BTreeMap::new()).await?;
+        let times_out = !request.detached;
+        let planned = self.plan_in(session.clone(), request, &BTreeMap::new(), times_out).await?;
         if request.restore.is_none() {
             return Ok(planned);
         }
@@ -126,7 +155,7 @@ impl ScriptPlanner {
         job_names::check(name)?;
         match RunRecord::read(&self.files, name).await? {
             Some(record) if !record.settings.is_empty() => {
-                self.plan_in(session, request, &record.settings).await
+                self.plan_in(session, request, &record.settings, times_out).await
             }
             _ => Ok(planned),
         }
@@ -137,6 +166,7 @@ impl ScriptPlanner {
         mut session: Session,
         request: &ExecuteRequest,
         kept: &BTreeMap<String, String>,
+        times_out: bool,
     ) -> Result<Planned, Stop> {
         let before = session.clone();
         let script = Script {
@@ -166,12 +196,11 @@ impl ScriptPlanner {
                 .set(PARALLELISM, &slots.to_string())
                 .map_err(|invalid| Failure::new(ErrorKind::Bug, invalid.message))?;
         }
-        let planner = self.planner.clone();
-        let planned = self.planning.run(move || {
-            let steps = planner.plan(&mut session, &script);
-            steps.map(|steps| (session, steps))
-        });
-        let (mut session, steps) = planned.await??;
+        let clock = times_out.then(|| Arc::clone(&self.clock));
+        let planned = planning::plan(self.planner.clone(), session, script, clock);
+        let (mut session, steps) = planned.await?;
+        let (steps, timeouts): (Vec<_>, _) =
+            steps.into_iter().map(|timed| (timed.step, timed.timeout)).unzip();
         let job_name = script_name(&steps, &session);
         for (key, value) in kept.iter().filter(|(key, _)| !own.contains_key(*key)) {
             if session.settings.get(key).is_ok_and(|now| now == value) {
@@ -193,7 +222,15 @@ impl ScriptPlanner {
             by_slots,
             adapts,
         };
-        Ok(Planned { session, steps, job_name, settings, again: Arc::new(again) })
+        Ok(Planned {
+            session,
+            base: None,
+            steps,
+            timeouts,
+            job_name,
+            settings,
+            again: Arc::new(again),
+        })
     }
 }
 
@@ -213,9 +250,10 @@ fn script_name(steps: &[Step], session: &Session) -> Option<String> {
     chosen.and_then(|plan| plan.name.clone())
 }
 
-/// Returns what is set in a session, but for the job's name.
+/// Returns what is set in a session, except the settings that a restored job does not inherit.
 fn changed(session: &Session) -> BTreeMap<String, String> {
-    let changed = session.settings.changed().filter(|(key, _)| *key != JOB_NAME);
+    let changed =
+        session.settings.changed().filter(|(key, _)| ![JOB_NAME, STATEMENT_TIMEOUT].contains(key));
     changed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 

@@ -1,71 +1,87 @@
-//! Where queries are planned: on threads of their own with deep stacks, since plans are trees
-//! that are walked recursively, and away from the threads that serve the network.
+//! The threads that plan scripts.
+//!
+//! Each script is planned on a thread of its own, so a slow one delays neither the network nor other
+//! scripts. The threads have deep stacks, because plans are walked recursively.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+use rainstorm_engine::time::{ClockRef, Instant};
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::STACK_BYTES;
-use tokio::runtime::{Builder, Runtime};
+use rainstorm_planner::script::{Script, TimedStep};
+use rainstorm_planner::session::Session;
+use rainstorm_planner::{Planner, STACK_BYTES};
+use tokio::sync::{oneshot, watch};
 
-const THREADS: usize = 2;
+use super::events::Stop;
+use super::statements::timed_out;
 
-/// A runtime for planning and for DataFusion's batch queries.
-#[derive(Debug, Clone)]
-pub(super) struct Planning {
-    /// Taken out when the last clone is dropped, since a runtime must not wait inside another.
-    runtime: Arc<Background>,
+/// Runs a function on a new planning thread.
+///
+/// # Errors
+/// `Io` if the thread cannot be started, `Internal` if the function panics.
+pub(super) async fn on_thread<T: Send + 'static>(
+    function: impl FnOnce() -> T + Send + 'static,
+) -> Result<T> {
+    let (sender, result) = oneshot::channel();
+    let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
+    let work = move || {
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
+        // The caller may have stopped waiting.
+        let _ = sender.send(result.map_err(|panic| Error::of_panic("the planner", &*panic)));
+    };
+    thread.spawn(work).map_err(|error| Error::io("start a planning thread", error))?;
+    result.await.map_err(|_| Error::Internal("a planning thread gave no result".to_owned()))?
 }
 
-#[derive(Debug)]
-struct Background(Option<Runtime>);
+/// Plans a script and returns the session as the script leaves it. Dropping the future cancels the
+/// planning. With a `clock`, so does a statement that takes longer than its `statement-timeout`.
+pub(super) async fn plan(
+    planner: Planner,
+    mut session: Session,
+    script: Script,
+    clock: Option<ClockRef>,
+) -> Result<(Session, Vec<TimedStep>), Stop> {
+    let cancel = CancelOnDrop::default();
+    let cancelled = Arc::clone(&cancel.0);
+    let (timeouts, current) = watch::channel(None);
+    let planned = on_thread(move || {
+        let begin = |timeout| {
+            timeouts.send_replace(timeout);
+        };
+        let steps = planner.plan_cancellable(&mut session, &script, &cancelled, &begin);
+        steps.map(|steps| (session, steps))
+    });
+    let Some(clock) = clock else { return Ok(planned.await??) };
+    tokio::select! {
+        biased;
+        planned = planned => Ok(planned??),
+        Some(timeout) = expiry(current, clock) => Err(timed_out(timeout).into()),
+    }
+}
 
-impl Drop for Background {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
+/// Returns the timeout that expires before the next one is announced; `None` once planning is over.
+async fn expiry(
+    mut timeouts: watch::Receiver<Option<Duration>>,
+    clock: ClockRef,
+) -> Option<Duration> {
+    loop {
+        let timeout = *timeouts.borrow_and_update();
+        let deadline = timeout.map_or(Instant::MAX, |timeout| clock.instant() + timeout);
+        tokio::select! {
+            biased;
+            changed = timeouts.changed() => changed.ok()?,
+            () = clock.sleep_until(deadline), if timeout.is_some() => return timeout,
         }
     }
 }
 
-impl Planning {
-    /// Starts the threads.
-    ///
-    /// # Errors
-    /// `Io` where the system has none to give.
-    pub(super) fn start() -> Result<Self> {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(THREADS)
-            .thread_stack_size(STACK_BYTES)
-            .thread_name("planning")
-            .enable_all()
-            .build()
-            .map_err(|error| Error::io("start the planning threads", error))?;
-        Ok(Self { runtime: Arc::new(Background(Some(runtime))) })
-    }
+#[derive(Default)]
+struct CancelOnDrop(Arc<AtomicBool>);
 
-    /// Runs a function there.
-    ///
-    /// # Errors
-    /// `Internal` where it panics.
-    pub(super) async fn run<T: Send + 'static>(
-        &self,
-        function: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T> {
-        self.spawn(async move { function() }).await
-    }
-
-    /// Runs a future there.
-    ///
-    /// # Errors
-    /// `Internal` where it panics.
-    pub(super) async fn spawn<T: Send + 'static>(
-        &self,
-        future: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T> {
-        let Some(runtime) = &self.runtime.0 else {
-            return Err(Error::Internal("planning after the end".to_owned()));
-        };
-        let joined = runtime.spawn(future).await;
-        joined.map_err(|error| Error::Internal(format!("planning a query failed: {error}")))
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
     }
 }

@@ -1,5 +1,6 @@
 //! Scripts: planned whole, then run step by step.
 
+mod plan;
 mod start;
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use tokio::sync::mpsc;
 
 use super::admin::Admin;
 use super::alongside::alongside;
-use super::batch::BatchQueries;
+use super::batch::{BatchQueries, BatchStep};
 use super::driver::JobRunner;
 use super::events::{Events, Stop, rows_started, send, show};
 use super::job::Job;
@@ -25,6 +26,7 @@ use super::jobs::Jobs;
 use super::jobs::NameClaim;
 use super::plan_script::{Again, Planned, ScriptPlanner, is_durable};
 use super::rescale::Rescaler;
+use super::statements::Statements;
 use super::submitted::Submitted;
 use super::{analyze, job_names, show_jobs};
 use crate::identity::unique_id;
@@ -46,6 +48,7 @@ pub(super) struct Scripts {
     pub(super) planner: Arc<ScriptPlanner>,
     pub(super) runner: JobRunner,
     pub(super) batch: BatchQueries,
+    pub(super) statements: Arc<Statements>,
     pub(super) rescaler: Rescaler,
     pub(super) admin: Arc<Admin>,
 }
@@ -78,7 +81,7 @@ impl Scripts {
         taken_up: Option<String>,
         events: &Events,
     ) -> Result<(), Stop> {
-        let planned = self.planner.plan(&request).await?;
+        let planned = self.plan(&request, taken_up.is_some(), events).await?;
         let mut script = ScriptRun::new(self, &request, &planned)?;
         let steps = planned.steps;
         script.is_taken_up = taken_up.is_some();
@@ -116,6 +119,8 @@ pub(super) struct ScriptRun {
     pub(super) session: String,
     /// What was set before it.
     pub(super) settings: BTreeMap<String, String>,
+    /// The `statement-timeout` of each step; empty if the script runs without its client.
+    timeouts: Vec<Option<Duration>>,
     /// How its jobs are planned for another number of tasks.
     again: Arc<Again>,
     /// The steps whose checkpoints are kept, where the script has a name.
@@ -163,6 +168,7 @@ impl ScriptRun {
             from: Some(request.from.clone()).filter(|path| !path.is_empty()),
             session: request.session.clone(),
             settings: planned.settings.clone(),
+            timeouts: if request.detached { Vec::new() } else { planned.timeouts.clone() },
             again: Arc::clone(&planned.again),
             durable_steps: Vec::new(),
             first_to_end: None,
@@ -215,7 +221,7 @@ impl ScriptRun {
     async fn steps(&self, steps: Vec<Step>, events: &Events) -> Result<(), Stop> {
         let mut beside = FuturesUnordered::new();
         let mut number = 0;
-        for step in steps {
+        for (index, step) in steps.into_iter().enumerate() {
             number += usize::from(matches!(step, Step::Job(_)));
             if self.is_unseen(&step) {
                 continue;
@@ -230,7 +236,8 @@ impl ScriptRun {
                 }
                 step => step,
             };
-            alongside(&mut beside, self.step(number, step, events)).await?;
+            let timeout = self.timeouts.get(index).copied().flatten();
+            alongside(&mut beside, self.step(number, step, timeout, events)).await?;
         }
         while beside.try_next().await?.is_some() {}
         self.note_finished().await
@@ -270,7 +277,13 @@ impl ScriptRun {
             }
     }
 
-    async fn step(&self, number: usize, step: Step, events: &Events) -> Result<(), Stop> {
+    async fn step(
+        &self,
+        number: usize,
+        step: Step,
+        timeout: Option<Duration>,
+        events: &Events,
+    ) -> Result<(), Stop> {
         match step {
             Step::Done { message } => send(events, Event::Message(message)).await,
             Step::Warning { message } => send(events, Event::Warning(message)).await,
@@ -293,13 +306,18 @@ impl ScriptRun {
                 let job = self.scripts.jobs.find_by_name(&name).ok_or_else(unknown)?;
                 analyze::job(&job, events).await
             }
-            Step::Batch { query, memory_budget_bytes, analyzed: true } => {
-                self.scripts.batch.analyze(query, memory_budget_bytes, events).await
+            Step::Batch { query, memory_budget_bytes, analyzed } => {
+                let name = self.named.then_some(self.name.as_str());
+                let step =
+                    BatchStep { query: &query, memory_budget_bytes, analyzed, timeout, name };
+                self.scripts.batch.run(step, events).await
             }
-            Step::Batch { query, memory_budget_bytes, .. } => {
-                self.scripts.batch.run(query, memory_budget_bytes, events).await
+            Step::Job(plan) => {
+                let statements = &self.scripts.statements;
+                let _permit =
+                    (!is_durable(&plan)).then(|| statements.queries.admit()).transpose()?;
+                statements.with_timeout(timeout, Box::pin(self.job(number, *plan, events))).await
             }
-            Step::Job(plan) => self.job(number, *plan, events).await,
         }
     }
 

@@ -1,120 +1,128 @@
-//! The shared catalog and what each session keeps for itself.
+//! The temporary objects and settings of sessions, in the leader's memory.
+//!
+//! A client can keep a copy and restore it on another leader (see `session_service`). If there are
+//! too many sessions, the least recently used one is evicted, and its next statement fails saying so.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::num::NonZero;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use lru::LruCache;
 use rainstorm_engine::{Error, Result};
-use rainstorm_planner::Planner;
 use rainstorm_planner::catalog::Catalog;
-use rainstorm_planner::session::Session;
 use rainstorm_planner::settings::Settings;
-use tokio::sync::{Mutex, MutexGuard};
 
-/// Sessions that are kept; the one that was used least lately is forgotten first.
-const SESSIONS_MAX: usize = 1000;
+/// Sessions that are kept. Those that are closed, or only ran statements without state, do not count.
+const SESSIONS_MAX: NonZero<usize> = NonZero::new(10_000).expect("not zero");
+/// Names of evicted sessions that are remembered.
+const EVICTED_MAX: NonZero<usize> = NonZero::new(1_000_000).expect("not zero");
 
-/// The catalog, which is one object of the store, and the sessions.
+/// What one session keeps between its statements.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct SessionState {
+    pub(super) temporary: Catalog,
+    pub(super) settings: Settings,
+}
+
+/// All sessions of a master.
 #[derive(Debug)]
-pub(super) struct Sessions {
-    store: Arc<dyn ObjectStore>,
-    state: Mutex<State>,
-}
+pub(super) struct Sessions(Mutex<Table>);
 
-/// What is locked while a script is planned.
 #[derive(Debug)]
-pub(super) struct State {
-    catalog: Catalog,
-    version: Option<UpdateVersion>,
-    own: BTreeMap<String, Own>,
-    uses: u64,
+struct Table {
+    open: LruCache<String, Arc<SessionState>>,
+    evicted: LruCache<String, ()>,
 }
 
-#[derive(Debug, Clone, Default)]
-struct Own {
-    temporary: Catalog,
-    settings: Settings,
-    last_use: u64,
-}
-
-fn path() -> Path {
-    Path::from("catalog/default")
+impl Default for Sessions {
+    fn default() -> Self {
+        Self::with_capacity(SESSIONS_MAX)
+    }
 }
 
 impl Sessions {
-    /// Reads the catalog.
-    ///
-    /// # Errors
-    /// `Storage`, or `Restore` where the object is not a catalog.
-    pub(super) async fn open(store: Arc<dyn ObjectStore>, planner: &Planner) -> Result<Self> {
-        let (catalog, version) = match store.get(&path()).await {
-            Ok(found) => {
-                let version = UpdateVersion {
-                    e_tag: found.meta.e_tag.clone(),
-                    version: found.meta.version.clone(),
-                };
-                let bytes = found.bytes().await;
-                let bytes = bytes.map_err(|error| Error::storage("read the catalog", error))?;
-                (parse(planner, &bytes)?, Some(version))
-            }
-            Err(object_store::Error::NotFound { .. }) => (Catalog::default(), None),
-            Err(error) => return Err(Error::storage("read the catalog", error)),
-        };
-        let state = State { catalog, version, own: BTreeMap::new(), uses: 0 };
-        Ok(Self { store, state: Mutex::new(state) })
+    fn with_capacity(capacity: NonZero<usize>) -> Self {
+        let (open, evicted) = (LruCache::sparse(capacity), LruCache::sparse(EVICTED_MAX));
+        Self(Mutex::new(Table { open, evicted }))
     }
 
-    /// Locks everything and returns it together with the named session.
-    pub(super) async fn begin(&self, name: &str) -> (MutexGuard<'_, State>, Session) {
-        let mut state = self.state.lock().await;
-        state.uses += 1;
-        let uses = state.uses;
-        let own = state.own.entry(name.to_owned()).or_default();
-        own.last_use = uses;
-        let (temporary, settings) = (own.temporary.clone(), own.settings.clone());
-        let session = Session { catalog: state.catalog.clone(), temporary, settings };
-        (state, session)
+    /// Returns the state of a session, if it has any here.
+    pub(super) fn get(&self, name: &str) -> Option<Arc<SessionState>> {
+        self.table().open.get(name).cloned()
     }
 
-    /// Keeps what a script has changed.
+    /// Returns the state that a statement of the session starts from.
     ///
     /// # Errors
-    /// `Storage` where the catalog cannot be written; then nothing has changed.
-    pub(super) async fn keep(
-        &self,
-        mut state: MutexGuard<'_, State>,
-        name: &str,
-        session: Session,
-    ) -> Result<()> {
-        if session.catalog != state.catalog {
-            let mode = state.version.clone().map_or(PutMode::Create, PutMode::Update);
-            let body = session.catalog.to_script();
-            let written = self.store.put_opts(&path(), body.into(), PutOptions::from(mode)).await;
-            let written = written.map_err(|error| Error::storage("write the catalog", error))?;
-            state.version = Some(written.into());
-            state.catalog = session.catalog;
+    /// `Invalid`, once, if the session was evicted.
+    pub(super) fn begin(&self, name: &str) -> Result<Arc<SessionState>> {
+        let mut table = self.table();
+        if table.evicted.pop(name).is_some() {
+            return Err(Error::Invalid(format!(
+                "the statement was not run: this session lost its temporary objects and settings, \
+                 because more than {} sessions were open; define them again",
+                table.open.cap()
+            )));
         }
-        let last_use = state.uses;
-        let own = Own { temporary: session.temporary, settings: session.settings, last_use };
-        state.own.insert(name.to_owned(), own);
-        if state.own.len() > SESSIONS_MAX
-            && let Some(oldest) =
-                state.own.iter().min_by_key(|(_, own)| own.last_use).map(|(name, _)| name.clone())
+        Ok(table.open.get(name).cloned().unwrap_or_default())
+    }
+
+    /// Sets the state of a session.
+    pub(super) fn put(&self, name: &str, state: SessionState) {
+        let mut table = self.table();
+        table.evicted.pop(name);
+        if let Some((oldest, state)) = table.open.push(name.to_owned(), Arc::new(state))
+            && oldest != name
+            && *state != SessionState::default()
         {
-            state.own.remove(&oldest);
+            table.evicted.put(oldest, ());
         }
-        Ok(())
+    }
+
+    /// Discards a session.
+    pub(super) fn close(&self, name: &str) {
+        let mut table = self.table();
+        table.open.pop(name);
+        table.evicted.pop(name);
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        // Nothing panics while the lock is held.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn parse(planner: &Planner, bytes: &[u8]) -> Result<Catalog> {
-    let unlike = |reason: String| Error::Restore { what: "the catalog".to_owned(), reason };
-    let text = std::str::from_utf8(bytes).map_err(|error| unlike(error.to_string()))?;
-    let catalog = planner.catalog(text).map_err(|errors| unlike(errors.to_string()))?;
-    for unreadable in catalog.unreadable() {
-        let (name, reason) = (&unreadable.name, &unreadable.reason);
-        tracing::warn!(name, reason, "a definition could not be read back from the catalog");
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_a_setting() -> SessionState {
+        let mut state = SessionState::default();
+        state.settings.set("parallelism.default", "3").unwrap();
+        state
     }
-    Ok(catalog)
+
+    #[test]
+    fn sessions_that_are_closed_or_have_no_state_evict_no_other() {
+        let sessions = Sessions::with_capacity(NonZero::new(2).unwrap());
+        sessions.put("prompt", with_a_setting());
+        for number in 0..1001 {
+            sessions.begin(&format!("stateless-{number}")).unwrap();
+            sessions.put(&format!("closed-{number}"), with_a_setting());
+            sessions.close(&format!("closed-{number}"));
+        }
+        assert_eq!(*sessions.begin("prompt").unwrap(), with_a_setting());
+    }
+
+    #[test]
+    fn an_evicted_session_is_told_once_unless_it_is_restored() {
+        let sessions = Sessions::with_capacity(NonZero::new(2).unwrap());
+        for name in ["told", "restored", "third", "fourth"] {
+            sessions.put(name, with_a_setting());
+        }
+        let error = sessions.begin("told").unwrap_err().to_string();
+        assert!(error.contains("lost its temporary objects and settings"), "{error}");
+        assert_eq!(*sessions.begin("told").unwrap(), SessionState::default());
+        sessions.put("restored", with_a_setting());
+        assert_eq!(*sessions.begin("restored").unwrap(), with_a_setting());
+    }
 }

@@ -119,6 +119,7 @@ pub(super) fn serve(
         .add_optional_service(files)
         .add_optional_service(masters)
         .add_optional_service(parts.current.clone().map(master::client_service))
+        .add_optional_service(parts.current.clone().map(master::session_service))
         .add_optional_service(parts.current.clone().map(master::worker_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service));
     let stopped = stop.cancelled_owned();

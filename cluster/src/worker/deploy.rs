@@ -63,7 +63,7 @@ pub(super) fn build(
     let graph = Arc::new(decode_graph(graph, &config.functions)?);
     let placement = Placement::new(&graph, &request, &config.id)?;
     let state = download(&graph, &placement, request.state, config);
-    let memory = Arc::new(MemoryBudget::new(graph.settings.memory_budget_bytes));
+    let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let splits = splits_by_task(&request.splits);
     let mut splits = share_splits(&graph, splits, &config.connectors, &memory)?;
 

@@ -9,7 +9,7 @@ use crate::clusters::{CHECKING, serving};
 use crate::{interrupt, rainstorm, run};
 
 /// Returns the masters' names by their roles, once these are as many of each as expected.
-async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<String> {
+pub(crate) async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<String> {
     loop {
         let ran = run(here, &["masters", "--master", by, "--format", "csv"]).await;
         let rows = ran.stdout.lines().skip(1).map(|row| row.split(',').collect::<Vec<_>>());
@@ -21,12 +21,12 @@ async fn roles(here: &Path, by: &str, expected: &[&str]) -> Vec<String> {
     }
 }
 
-struct Masters {
-    processes: Vec<(String, Child, String)>,
+pub(crate) struct Masters {
+    pub(crate) processes: Vec<(String, Child, String)>,
 }
 
 impl Masters {
-    async fn start(here: &Path) -> Self {
+    pub(crate) async fn start(here: &Path) -> Self {
         let mut processes: Vec<(String, Child, String)> = Vec::new();
         for name in ["a", "b", "c"] {
             let first = processes.first().map(|(_, _, address)| address.clone());
@@ -40,7 +40,7 @@ impl Masters {
     }
 
     /// Kills a master and returns where another one is.
-    async fn kill(&mut self, name: &str) -> String {
+    pub(crate) async fn kill(&mut self, name: &str) -> String {
         let place = self.processes.iter().position(|(it, ..)| it == name).unwrap();
         let (_, mut child, _) = self.processes.remove(place);
         child.kill().await.unwrap();

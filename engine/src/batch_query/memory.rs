@@ -15,8 +15,8 @@ use crate::memory::MemoryBudget;
 pub(super) struct BudgetPool {
     memory: Arc<MemoryBudget>,
     reserved_bytes: AtomicUsize,
-    /// Who held how much, by what budget, when memory was refused last.
-    refusal: Mutex<Option<(String, usize, usize)>>,
+    /// The error with which memory was refused last.
+    refusal: Mutex<Option<crate::Error>>,
 }
 
 impl BudgetPool {
@@ -31,15 +31,12 @@ impl BudgetPool {
             return error;
         }
         match self.refusal().clone() {
-            Some((operator, held_bytes, budget_bytes)) => {
-                let refused = crate::Error::Memory { operator, held_bytes, budget_bytes };
-                DataFusionError::External(Box::new(refused))
-            }
+            Some(refused) => DataFusionError::External(Box::new(refused)),
             None => error,
         }
     }
 
-    fn refusal(&self) -> MutexGuard<'_, Option<(String, usize, usize)>> {
+    fn refusal(&self) -> MutexGuard<'_, Option<crate::Error>> {
         // It is whole at any time.
         self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -85,9 +82,7 @@ impl MemoryPool for BudgetPool {
         if let Err(error) = self.resize(reservation, before, now) {
             // It is counted although it is refused.
             let _ = self.resize(reservation, now, before);
-            if let crate::Error::Memory { operator, held_bytes, budget_bytes } = &error {
-                *self.refusal() = Some((operator.clone(), *held_bytes, *budget_bytes));
-            }
+            *self.refusal() = Some(error.clone());
             return Err(DataFusionError::External(Box::new(error)));
         }
         self.reserved_bytes.fetch_add(additional, Relaxed);

@@ -1,8 +1,10 @@
 //! Queries over tables that end, which DataFusion's batch engine answers once all rows are there.
 //!
 //! Such a query keeps no state over a checkpoint: where it fails, it starts anew. What its
-//! operators hold is counted in the budget of the job, and nothing is written to disk.
+//! operators hold is counted in the budget of the job, and nothing is written to disk. Each query
+//! runs on its own threads, and is cancelled when its future or its stream is dropped.
 
+mod cancel;
 mod counting_join;
 mod memory;
 mod named;
@@ -11,6 +13,7 @@ mod over;
 mod queue;
 mod source;
 mod table;
+mod threads;
 mod window_memory;
 
 use std::collections::BTreeMap;
@@ -21,7 +24,7 @@ use std::sync::atomic::AtomicU64;
 use arrow::datatypes::{Field, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{ScalarValue, internal_err};
 use datafusion::datasource::{DefaultTableSource, provider_as_source};
 use datafusion::error::{DataFusionError, Result};
@@ -39,11 +42,13 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
 use futures::{StreamExt as _, TryStreamExt as _};
+use tokio_util::sync::CancellationToken;
 
 use self::memory::BudgetPool;
 use self::order::shows_order;
 pub use self::source::source_of;
 pub use self::table::BatchTable;
+use self::threads::QueryThreads;
 use crate::Error;
 use crate::connector::ConnectorContext;
 use crate::function::{at, is_current_time};
@@ -104,6 +109,17 @@ impl TableProvider for QueryTable {
     }
 }
 
+/// Returns whether a query scans the table of this name.
+#[must_use]
+pub fn reads_table(query: &BatchQuery, name: &str) -> bool {
+    let found = query.plan.apply_with_subqueries(|node| {
+        let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
+        let is_it = QueryTable::spec_of(&scan.source).is_some_and(|spec| spec.table == name);
+        Ok(if is_it { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    matches!(found, Ok(TreeNodeRecursion::Stop))
+}
+
 /// Runs a query. Malformed rows that are left out are added to `skipped_rows`; what operators hold
 /// is counted in `memory`.
 ///
@@ -115,7 +131,12 @@ pub async fn run(
     skipped_rows: &Arc<AtomicU64>,
     memory: &Arc<MemoryBudget>,
 ) -> Result<SendableRecordBatchStream> {
-    Ok(start(query, connectors, skipped_rows, memory).await?.1)
+    let threads = QueryThreads::start(query.parallelism)?;
+    let (query, connectors) = (query.clone(), connectors.clone());
+    let (skipped_rows, memory) = (Arc::clone(skipped_rows), Arc::clone(memory));
+    let started = start(query, connectors, skipped_rows, memory, threads.cancelled());
+    let rows = threads.run(async { Ok(started.await?.1) }).await?;
+    Ok(threads.drive(rows))
 }
 
 /// Runs a query to its end, and returns its operators with their rows and times, one a line.
@@ -127,34 +148,42 @@ pub async fn analyze(
     connectors: &ConnectorContext,
     memory: &Arc<MemoryBudget>,
 ) -> Result<String> {
-    let (plan, rows) = start(query, connectors, &Arc::default(), memory).await?;
-    let rows = rows.try_fold(0, |sum, rows| std::future::ready(Ok(sum + rows.num_rows()))).await?;
-    let mut lines = vec![format!("Result -- {rows} rows")];
-    describe(plan.as_ref(), 1, &mut lines);
-    Ok(lines.join("\n"))
+    let threads = QueryThreads::start(query.parallelism)?;
+    let (query, connectors, memory) = (query.clone(), connectors.clone(), Arc::clone(memory));
+    let started = start(query, connectors, Arc::default(), memory, threads.cancelled());
+    let analyzed = async {
+        let (plan, rows) = started.await?;
+        let rows = rows.try_fold(0, |sum, rows| std::future::ready(Ok(sum + rows.num_rows())));
+        let mut lines = vec![format!("Result -- {} rows", rows.await?)];
+        describe(&plan, 1, &mut lines);
+        Ok(lines.join("\n"))
+    };
+    threads.run(analyzed).await
 }
 
-fn describe(node: &dyn ExecutionPlan, depth: usize, lines: &mut Vec<String>) {
+fn describe(node: &Arc<dyn ExecutionPlan>, depth: usize, lines: &mut Vec<String>) {
+    let node = named::unwrapped(node);
     let name = node.name().trim_end_matches("Exec").replace("StreamingTable", "Source");
     let measures = node.metrics().and_then(|it| it.output_rows().zip(it.elapsed_compute()));
     let note = measures.map(|(rows, ns)| format!(" -- {rows} rows out, {:.1} ms", ns as f64 / 1e6));
     lines.push(format!("{}{name}{}", "  ".repeat(depth), note.unwrap_or_default()));
     for input in node.children() {
-        describe(input.as_ref(), depth + 1, lines);
+        describe(input, depth + 1, lines);
     }
 }
 
 async fn start(
-    query: &BatchQuery,
-    connectors: &ConnectorContext,
-    skipped_rows: &Arc<AtomicU64>,
-    memory: &Arc<MemoryBudget>,
+    query: BatchQuery,
+    connectors: ConnectorContext,
+    skipped_rows: Arc<AtomicU64>,
+    memory: Arc<MemoryBudget>,
+    cancelled: CancellationToken,
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
     let plan = at(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
-    let plan = with_tables(over::prepared(plan)?, in_order, connectors, skipped_rows)?;
+    let plan = with_tables(over::prepared(plan)?, in_order, &connectors, &skipped_rows)?;
     let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
-    let pool = Arc::new(BudgetPool::new(Arc::clone(memory)));
+    let pool = Arc::new(BudgetPool::new(memory));
     let runtime = RuntimeEnvBuilder::new()
         .with_memory_pool(Arc::clone(&pool) as _)
         .with_disk_manager_builder(disk);
@@ -179,7 +208,7 @@ async fn start(
     // This notes when the query starts, too.
     let state = SessionContext::new_with_state(state).state();
     let plan = physical_plan(&plan, &state).await?;
-    let plan = named::named(window_memory::counted(plan)?)?;
+    let plan = named::named(window_memory::counted(plan)?, &cancelled)?;
     let rows = execute_stream(Arc::clone(&plan), state.task_ctx())?;
     let schema = rows.schema();
     let rows = AssertUnwindSafe(rows).catch_unwind().map(|rows| {

@@ -20,18 +20,23 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use tokio_util::sync::CancellationToken;
 
+use super::cancel::{checked_join, checked_rows};
 use crate::Error;
 
 /// What is known of a plan's orders has decided how it computes, and must not be found out anew.
 const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
 
-/// Names what projections, filters and aggregations compute.
+/// Names what projections, filters and aggregations compute, and adds cancellation checks to every node.
 ///
 /// # Errors
 /// What DataFusion says of the changed plan.
-pub(super) fn named(mut plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
-    let inputs = plan.children().into_iter().map(|input| named(Arc::clone(input)));
+pub(super) fn named(
+    mut plan: Arc<dyn ExecutionPlan>,
+    cancelled: &CancellationToken,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    let inputs = plan.children().into_iter().map(|input| named(Arc::clone(input), cancelled));
     let inputs = inputs.collect::<Result<Vec<_>>>()?;
     if !inputs.is_empty() {
         plan = plan.replace_children(inputs, KEEP)?;
@@ -50,9 +55,15 @@ pub(super) fn named(mut plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn Executio
             let calls: Vec<_> = aggregate.aggr_expr().iter().map(call).collect();
             Arc::new(aggregate.with_new_aggr_exprs(calls))
         } else {
-            return Ok(plan);
+            checked_join(Arc::clone(&plan), cancelled)?
         };
-    Ok(Arc::new(AsKnown { plan: named, properties: Arc::clone(plan.properties()) }))
+    let properties = Arc::clone(plan.properties());
+    Ok(Arc::new(AsKnown { plan: named, properties, cancelled: cancelled.clone() }))
+}
+
+/// Returns a node without the wrapper that [`named`] put around it.
+pub(super) fn unwrapped(node: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan> {
+    node.downcast_ref::<AsKnown>().map_or(node, |wrapper| &wrapper.plan)
 }
 
 /// A node of which is known what follows from its expressions, though these do not show it any more: that
@@ -61,6 +72,7 @@ pub(super) fn named(mut plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn Executio
 struct AsKnown {
     plan: Arc<dyn ExecutionPlan>,
     properties: Arc<PlanProperties>,
+    cancelled: CancellationToken,
 }
 
 impl DisplayAs for AsKnown {
@@ -95,7 +107,11 @@ impl ExecutionPlan for AsKnown {
         _: ReplaceChildrenOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let properties = Arc::clone(&self.properties);
-        Ok(Arc::new(Self { plan: children.swap_remove(0), properties }))
+        Ok(Arc::new(Self {
+            plan: children.swap_remove(0),
+            properties,
+            cancelled: self.cancelled.clone(),
+        }))
     }
 
     fn with_new_children(
@@ -110,7 +126,7 @@ impl ExecutionPlan for AsKnown {
         partition: usize,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
-        self.plan.execute(partition, context)
+        Ok(checked_rows(self.plan.execute(partition, context)?, self.cancelled.clone()))
     }
 }
 

@@ -43,7 +43,7 @@ pub async fn run_local_to(
     connectors: ConnectorContext,
     client: impl ClientSink + Clone + 'static,
 ) -> Result<()> {
-    let memory = Arc::new(MemoryBudget::new(graph.settings.memory_budget_bytes));
+    let memory = Arc::new(MemoryBudget::in_process(graph.settings.memory_budget_bytes));
     let splits = deal_out_splits(&graph, &connectors, &memory).await?;
     let mut splits = share_splits(&graph, splits, &connectors, &memory)?;
     let mut tasks = JoinSet::new();

@@ -104,8 +104,7 @@ impl Outlet {
                     format!("{}-{}-{}-{}", task.job, task.generation, task.attempt, stage.id);
                 let mut writer = sink.writer(task.id.subtask, &attempt).await?;
                 // A quarter of the budget, should all subtasks be on this worker.
-                writer
-                    .limit_memory(task.graph.settings.memory_budget_bytes / 4 / stage.parallelism);
+                writer.limit_memory(task.memory.limit_bytes() / 4 / stage.parallelism);
                 Ok(Self::Table(TableWriter::new(spec, writer)))
             }
             SinkTarget::Client => {

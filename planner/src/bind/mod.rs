@@ -48,6 +48,7 @@ use crate::session::QueryContext;
 use crate::settings::Overflow;
 use crate::stream::{Results, Watermark, derive, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
+use crate::visit::check_cancelled;
 
 /// Binds a query's names: tables to scans, views to their plans, functions to functions.
 ///
@@ -127,6 +128,7 @@ impl<'a> Binder<'a> {
     }
 
     fn query(&self, query: &Query) -> Result<LogicalPlan> {
+        check_cancelled().map_err(fail)?;
         if self.open_views.borrow().is_empty() {
             check_expanded_size(self.context.session, query).map_err(fail)?;
         }

@@ -51,6 +51,7 @@ pub(super) const TIME_ZONE: &str = "table.local-time-zone";
 pub(super) const ARITHMETIC_OVERFLOW: &str = "table.exec.arithmetic-overflow";
 pub(super) const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
+pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
 
 /// All settings, sorted by key.
@@ -167,9 +168,15 @@ pub(super) const KEYS: &[Key] = &[
     },
     Key {
         name: MEMORY_BUDGET,
-        default: "8 gb",
+        default: "",
         kind: Kind::Memory,
-        description: "state that one worker may hold for a job",
+        description: "state that one worker may hold for a job; unset: up to the worker's memory limit",
+    },
+    Key {
+        name: STATEMENT_TIMEOUT,
+        default: "0 ms",
+        kind: Kind::Duration,
+        description: "cancel a query or bounded INSERT that takes longer, unless it was submitted; 0: never",
     },
     Key {
         name: ARITHMETIC_OVERFLOW,
@@ -208,5 +215,6 @@ pub(super) const KEYS: &[Key] = &[
 pub(super) const ALIASES: &[(&str, &str, Option<&str>)] = &[
     ("execution.buffer-timeout.interval", BUFFER_TIMEOUT, None),
     ("restart-strategy", RESTARTS, None),
+    ("statement_timeout", STATEMENT_TIMEOUT, None),
     ("table.exec.resource.default-parallelism", PARALLELISM, Some("-1")),
 ];

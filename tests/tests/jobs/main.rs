@@ -6,6 +6,7 @@ mod monitor;
 mod rescale;
 mod restart;
 mod side_by_side;
+mod statements;
 mod suspended;
 mod testbed;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::logs::NodeLogs;
-use super::{Target, duration};
+use super::{MemoryLimit, Target, duration};
 use crate::cli::output::Format;
 
 /// Bytes of a node's name.
@@ -216,6 +216,8 @@ pub(crate) struct Master {
     pub(crate) metrics_listen: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) logs: NodeLogs,
+    #[command(flatten)]
+    pub(crate) memory: MemoryLimit,
     /// End when standard input does: for a parent process that may die
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -253,6 +255,8 @@ pub(crate) struct Worker {
     pub(crate) metrics_listen: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) logs: NodeLogs,
+    #[command(flatten)]
+    pub(crate) memory: MemoryLimit,
     /// End when standard input does: for a parent process that may die
     #[arg(long, hide = true)]
     pub(crate) end_with_stdin: bool,
@@ -285,6 +289,8 @@ pub(crate) struct Local {
     /// Keep data in this directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
+    #[command(flatten)]
+    pub(crate) memory: MemoryLimit,
 }
 
 /// Parses the name of a node: it can be part of a path.

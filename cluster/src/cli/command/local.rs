@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_engine::memory::default_process_limit;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Stdout};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
@@ -33,6 +34,7 @@ const LOSS_PATIENCE: Duration = Duration::from_secs(8);
 /// Runs a cluster of processes until it is asked to stop. Its master is this one, unless there are several.
 pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     check_listen(local.listen, None, context)?;
+    local.memory.apply();
     let mut operation = context.interrupt.begin();
     let stdout = Arc::new(Mutex::new(tokio::io::stdout()));
     let mut masters = Vec::new();
@@ -87,6 +89,9 @@ async fn start_masters(
             _ => local.data.join(format!("master-{number}")),
         };
         arguments.extend(["--data".into(), data.into()]);
+        if let Some(bytes) = local.memory.memory_limit {
+            arguments.extend(["--memory-limit".into(), bytes.to_string().into()]);
+        }
         if let Some(first) = addresses.first() {
             arguments.extend(["--join".into(), first.into(), "--listen".into()]);
             arguments.push(SocketAddr::new(local.listen.ip(), 0).to_string().into());
@@ -111,6 +116,8 @@ async fn serve(
     stdout: &Arc<Mutex<Stdout>>,
 ) -> Result<()> {
     let slots = local.slots.unwrap_or_else(|| (num_cores() as u32).div_ceil(local.workers));
+    let shared_memory = || default_process_limit() / local.workers as usize;
+    let memory_limit = local.memory.memory_limit.unwrap_or_else(shared_memory);
     // The masters' addresses are the first lines, whatever the workers write.
     let first_lines = Arc::clone(stdout).lock_owned().await;
     let mut ready = Vec::new();
@@ -120,6 +127,7 @@ async fn serve(
             vec!["worker".into(), "--name".into(), name.clone().into()];
         arguments.extend(["--master".into(), masters.join(",").into()]);
         arguments.extend(["--slots".into(), slots.to_string().into()]);
+        arguments.extend(["--memory-limit".into(), memory_limit.to_string().into()]);
         arguments.extend(["--data".into(), local.data.join(&name).into()]);
         let (worker, is_ready) = spawn(context, &arguments, stdout)?;
         workers.push(worker);

@@ -193,6 +193,7 @@ fn request(nexmark: &Nexmark, scratch: &Path) -> Result<(String, ExecuteRequest)
         variables,
         settings: nexmark.settings.clone(),
         parallelism: nexmark.parallelism,
+        statement_timeout: None,
     };
     let request = script_request(&options, scratch);
     Ok((name.to_owned(), ExecuteRequest { text: format!("{source}\n{text}"), ..request }))

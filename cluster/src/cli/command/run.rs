@@ -14,6 +14,8 @@ use crate::cli::reach::{reach_or_start, reach_running};
 
 /// The setting that --parallelism stands for.
 const PARALLELISM: &str = "parallelism.default";
+/// The setting that --statement-timeout stands for.
+const STATEMENT_TIMEOUT: &str = "statement-timeout";
 /// The setting that names a job unless --name does.
 const JOB_NAME: &str = "pipeline.name";
 
@@ -97,6 +99,11 @@ pub(crate) fn script_request(options: &ScriptOptions, directory: &Path) -> Execu
     let mut settings: HashMap<_, _> = options.settings.iter().cloned().collect();
     if let Some(parallelism) = options.parallelism {
         settings.insert(PARALLELISM.to_owned(), parallelism.to_string());
+    }
+    if let Some(timeout) = options.statement_timeout {
+        // The flag may come from the configuration file, so --set takes precedence.
+        let milliseconds = format!("{} ms", timeout.as_millis());
+        settings.entry(STATEMENT_TIMEOUT.to_owned()).or_insert(milliseconds);
     }
     ExecuteRequest {
         base_directory: directory.display().to_string(),

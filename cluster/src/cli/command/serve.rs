@@ -29,8 +29,10 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         weight,
         metrics_listen,
         logs,
+        memory,
         end_with_stdin,
     } = arguments;
+    memory.apply();
     check_listen(listen, advertise.as_deref(), context)?;
     join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();
@@ -74,6 +76,7 @@ pub(crate) async fn lead(config: node::Config) -> Result<Node> {
 
 /// Serves as a worker until it is asked to stop.
 pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
+    arguments.memory.apply();
     check_listen(arguments.listen, arguments.advertise.as_deref(), context)?;
     arguments.join.iter().try_for_each(|address| check_address(address))?;
     let mut operation = context.interrupt.begin();

@@ -2,6 +2,7 @@
 
 mod meta;
 mod pending;
+mod recovery;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -10,10 +11,11 @@ use rainstorm_proto::client::ExecuteRequest;
 
 pub(crate) use self::meta::Meta;
 pub(crate) use self::pending::Pending;
+use self::recovery::SavedSession;
 use super::Context;
 use super::args::Sql;
 use super::command::{go_on, session_request};
-use super::error::Result;
+use super::error::{CliError, Result};
 use super::execute::{Outcome, Screen, complain, execute};
 use super::output::{Out, Records};
 use super::reach::{Reached, reach_or_start};
@@ -27,6 +29,7 @@ pub(crate) struct Session<'a> {
     reached: Reached,
     /// What every statement is sent with.
     request: ExecuteRequest,
+    saved: SavedSession,
     timing: bool,
     records: Records,
     /// Where results go.
@@ -63,6 +66,7 @@ impl<'a> Session<'a> {
             sql,
             context,
             reached,
+            saved: SavedSession::new(request.session.clone()),
             request,
             timing: false,
             records,
@@ -161,12 +165,20 @@ impl<'a> Session<'a> {
     }
 
     fn execute(&mut self, text: &str, name: &str, directory: Option<PathBuf>) -> Outcome {
+        let mut operation = self.context.interrupt.begin();
+        let resume = operation.or_interrupted(self.saved.resume(&mut self.reached, self.context));
+        match wait(self.context, &mut self.keys, resume) {
+            Ok(()) => {}
+            Err(CliError::Interrupted) => return Outcome::Cancelled,
+            Err(error) => {
+                error.report();
+                return Outcome::Failed;
+            }
+        }
         let mut request = self.request_of(text);
         if let Some(directory) = directory {
             request.base_directory = directory.display().to_string();
         }
-        // Settings of the command line hold until SET changes them.
-        self.request.settings.clear();
         let mut screen = Screen::new(self.sql.format, name, self.verbose)
             .with(std::mem::take(&mut self.out), self.records);
         let again = if self.sql.texts.is_empty() { ", and the same statements" } else { "" };
@@ -177,6 +189,13 @@ impl<'a> Session<'a> {
         self.out = screen.into_out();
         if self.timing {
             complain(&format!("time: {:.1} ms\n", started.elapsed().as_secs_f64() * 1000.0));
+        }
+        let answered = wait(self.context, &mut self.keys, self.saved.save(&mut self.reached, text));
+        if answered {
+            // Settings of the command line are part of the session now, and hold until SET changes them.
+            self.request.settings.clear();
+        } else if outcome == Outcome::Failed {
+            complain("note: the statement is not retried; it may have taken effect\n");
         }
         outcome
     }
@@ -199,8 +218,9 @@ impl<'a> Session<'a> {
         let _ = wait(self.context, &mut self.keys, operation.or_interrupted(refresh));
     }
 
-    /// Stops the cluster if it is in this process.
-    pub(crate) fn close(self) {
+    /// Closes the session, and stops the cluster if it is in this process.
+    pub(crate) fn close(mut self) {
+        self.context.runtime.block_on(self.saved.close(&mut self.reached));
         self.context.runtime.block_on(self.reached.close());
     }
 }

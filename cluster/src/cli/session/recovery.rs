@@ -1,0 +1,136 @@
+//! Keeps a session alive across changes of leader.
+//!
+//! The client saves a copy of the session's state after each statement. Before the next statement it
+//! makes sure that it talks to the leader, and that the leader has the session. A statement is sent
+//! only once, so none runs twice.
+
+use std::time::Duration;
+
+use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_proto::session::{
+    CloseSessionRequest, GetSessionRequest, OpenSessionReply, OpenSessionRequest, SessionState,
+};
+use tokio::time::timeout;
+use tonic::Code;
+
+use crate::cli::Context;
+use crate::cli::error::{CliError, Result};
+use crate::cli::execute::complain;
+use crate::cli::reach::Reached;
+
+/// How long the leader may take to answer before another one is looked for.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a statement waits for a leader.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time between two attempts to reconnect.
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the program waits for the leader when it closes the session.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// A statement that changes a session contains one of these, or a variable that does.
+const CHANGING_WORDS: [&str; 4] = ["set", "create", "drop", "${"];
+
+/// The client's copy of its session.
+pub(super) struct SavedSession {
+    name: String,
+    state: Option<SessionState>,
+    /// Statements that may have changed the session since `state` was saved.
+    unsaved: Vec<String>,
+}
+
+impl SavedSession {
+    pub(super) fn new(name: String) -> Self {
+        Self { name, state: None, unsaved: Vec::new() }
+    }
+
+    /// Makes sure that `reached` is the leader and has the session.
+    ///
+    /// # Errors
+    /// If no leader answers in time, or a part of the session is lost.
+    pub(super) async fn resume(&mut self, reached: &mut Reached, context: &Context) -> Result<()> {
+        let reply = match self.open(reached).await {
+            Some(reply) => reply,
+            None => self.reconnect(reached, context).await?,
+        };
+        if !reply.created {
+            return Ok(());
+        }
+        let unsaved = self.unsaved.drain(..);
+        let unsaved = unsaved.map(|text| format!("any change to the session by: {}", text.trim()));
+        let lost: Vec<_> = reply.lost.into_iter().chain(unsaved).collect();
+        if lost.is_empty() {
+            return Ok(());
+        }
+        Err(CliError::new(format!(
+            "the statement was not run: the session was restored after a change of leader, but it \
+             lost {}",
+            lost.join("; ")
+        )))
+    }
+
+    /// Returns `None` if the master does not answer or does not lead.
+    async fn open(&self, reached: &mut Reached) -> Option<OpenSessionReply> {
+        let request = OpenSessionRequest { session: self.name.clone(), state: self.state.clone() };
+        match timeout(ANSWER_TIMEOUT, reached.sessions.open_session(request)).await.ok()? {
+            Ok(reply) => Some(reply.into_inner()),
+            // An older master keeps sessions by itself.
+            Err(status) if status.code() == Code::Unimplemented => {
+                Some(OpenSessionReply::default())
+            }
+            Err(_) => None,
+        }
+    }
+
+    async fn reconnect(
+        &self,
+        reached: &mut Reached,
+        context: &Context,
+    ) -> Result<OpenSessionReply> {
+        let lost = reached.address.clone();
+        complain(&format!("note: lost the master at {lost}; reconnecting\n"));
+        let mut causes = Vec::new();
+        let attempts = async {
+            loop {
+                match reached.reconnect(context).await {
+                    Ok(()) => match self.open(reached).await {
+                        Some(reply) => return reply,
+                        None => causes.clear(),
+                    },
+                    Err(CliError::Failed { message, .. }) => causes = vec![message],
+                    Err(_) => {}
+                }
+                SystemClock.sleep(RECONNECT_INTERVAL).await;
+            }
+        };
+        let Ok(reply) = timeout(RECONNECT_TIMEOUT, attempts).await else {
+            let message = format!(
+                "the statement was not run: lost the master at {lost}, and no leader answered \
+                 within {RECONNECT_TIMEOUT:?}"
+            );
+            return Err(CliError::Failed { message, causes });
+        };
+        complain(&format!("note: reconnected to the master at {}\n", reached.address));
+        Ok(reply)
+    }
+
+    /// Saves the session after `statement` was sent. Returns whether the leader answered.
+    pub(super) async fn save(&mut self, reached: &mut Reached, statement: &str) -> bool {
+        let lowercase = statement.to_lowercase();
+        if CHANGING_WORDS.iter().any(|word| lowercase.contains(word)) {
+            self.unsaved.push(statement.to_owned());
+        }
+        let request = GetSessionRequest { session: self.name.clone() };
+        match timeout(ANSWER_TIMEOUT, reached.sessions.get_session(request)).await {
+            Ok(Ok(state)) => self.state = Some(state.into_inner()),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => {}
+            _ => return false,
+        }
+        self.unsaved.clear();
+        true
+    }
+
+    /// Frees the session on the leader. If that fails, the leader evicts it eventually.
+    pub(super) async fn close(self, reached: &mut Reached) {
+        let request = CloseSessionRequest { session: self.name };
+        let _ = timeout(CLOSE_TIMEOUT, reached.sessions.close_session(request)).await;
+    }
+}

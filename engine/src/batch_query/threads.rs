@@ -1,0 +1,103 @@
+//! The threads of one batch query.
+//!
+//! DataFusion's operators can compute for minutes without yielding. On a shared runtime they would
+//! starve every other task, including the one that cancels them. So each query has its own runtime,
+//! and the operating system shares the cores among queries.
+
+use std::num::NonZero;
+
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use futures::{StreamExt as _, stream};
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
+
+use crate::Error;
+
+/// Plans are walked recursively. Only the used part of a stack takes memory.
+const STACK_BYTES: usize = 256 << 20;
+/// Result batches that wait for the reader.
+const QUEUED_BATCHES: usize = 1;
+
+/// Runs one query. Dropping it cancels the query without waiting for it.
+pub(super) struct QueryThreads {
+    runtime: Option<Runtime>,
+    handle: Handle,
+    cancelled: CancellationToken,
+}
+
+impl QueryThreads {
+    /// Starts one thread per partition, and at most one per core.
+    pub(super) fn start(partitions: usize) -> Result<Self> {
+        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(partitions.clamp(1, cores))
+            .thread_name("query")
+            .thread_stack_size(STACK_BYTES)
+            .enable_all()
+            .build()
+            .map_err(|error| external(Error::io("start the threads of a query", error)))?;
+        let handle = runtime.handle().clone();
+        Ok(Self { runtime: Some(runtime), handle, cancelled: CancellationToken::new() })
+    }
+
+    /// Returns the token that is cancelled when these threads are dropped.
+    pub(super) fn cancelled(&self) -> CancellationToken {
+        self.cancelled.clone()
+    }
+
+    /// Runs a future on these threads.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Result<T> {
+        join(self.handle.spawn(work.in_current_span())).await?
+    }
+
+    /// Computes `rows` on these threads, which live as long as the returned stream.
+    pub(super) fn drive(self, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+        let schema = rows.schema();
+        let (sender, receiver) = mpsc::channel(QUEUED_BATCHES);
+        let forward = async move {
+            while let Some(batch) = rows.next().await {
+                let failed = batch.is_err();
+                if sender.send(batch).await.is_err() || failed {
+                    return;
+                }
+            }
+        };
+        let task = self.handle.spawn(forward.in_current_span());
+        let batches = stream::try_unfold((receiver, task, self), |mut query| async move {
+            match query.0.recv().await {
+                Some(batch) => Ok(Some((batch?, query))),
+                // A panic also closes the channel, and must not look like the end of the rows.
+                None => join(query.1).await.map(|()| None),
+            }
+        });
+        Box::pin(RecordBatchStreamAdapter::new(schema, batches))
+    }
+}
+
+impl Drop for QueryThreads {
+    fn drop(&mut self) {
+        self.cancelled.cancel();
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+async fn join<T>(task: JoinHandle<T>) -> Result<T> {
+    task.await.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => external(Error::of_panic("a query", &*panic)),
+        Err(_) => external(Error::Cancelled),
+    })
+}
+
+fn external(error: Error) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
