@@ -13,6 +13,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::format::Format;
 use crate::fs::{Disk, DiskRef, RealDisk};
 
 /// Where a master has the cluster's files, in its directory.
@@ -25,6 +26,7 @@ const LOCK_FILE: &str = "lock";
 const MASTERS_FILE: &str = "masters";
 const MAGIC: &str = "rainstorm data directory";
 const VERSION: u32 = 1;
+const FORMAT: Format = Format::new("identity", VERSION);
 
 /// Makes an id that no other call returns, on any machine.
 #[must_use]
@@ -94,12 +96,21 @@ pub struct Identity {
     pub boot: u64,
 }
 
+/// The fields that every version of the identity file has.
+#[derive(Serialize, Deserialize)]
+struct Header {
+    magic: String,
+    #[serde(default)]
+    version: u32,
+    #[serde(default)]
+    features: Vec<String>,
+}
+
 /// The identity file's content.
 #[derive(Serialize, Deserialize)]
 struct IdentityFile {
-    magic: String,
-    version: u32,
-    features: Vec<String>,
+    #[serde(flatten)]
+    header: Header,
     cluster_id: Option<UuidText>,
     node_id: UuidText,
     boot: u64,
@@ -351,14 +362,16 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed("read", path)(error)),
     };
-    let file: IdentityFile =
-        serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
-    if file.magic != MAGIC {
-        return Err(damaged(format!("magic is '{}'", file.magic)));
+    let malformed = |error: serde_json::Error| damaged(error.to_string());
+    let Header { magic, version, features } = serde_json::from_slice(&bytes).map_err(malformed)?;
+    if magic != MAGIC {
+        return Err(damaged(format!("magic is '{magic}'")));
     }
-    if file.version > VERSION || !file.features.is_empty() {
-        return Err(damaged(format!("version {} is newer than this program", file.version)));
+    FORMAT.check(version).map_err(|newer| damaged(newer.to_string()))?;
+    if let Some(feature) = features.first() {
+        return Err(damaged(format!("it needs the feature '{feature}'; use a newer release")));
     }
+    let file: IdentityFile = serde_json::from_slice(&bytes).map_err(malformed)?;
     let cluster_id = file.cluster_id.map(|UuidText(id)| id);
     let UuidText(node_id) = file.node_id;
     Ok(Some(Identity { cluster_id, node_id, boot: file.boot }))
@@ -366,9 +379,7 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
 
 fn write_identity(directory: &Path, identity: &Identity) -> io::Result<()> {
     let file = IdentityFile {
-        magic: MAGIC.to_owned(),
-        version: VERSION,
-        features: Vec::new(),
+        header: Header { magic: MAGIC.to_owned(), version: VERSION, features: Vec::new() },
         cluster_id: identity.cluster_id.map(UuidText),
         node_id: UuidText(identity.node_id),
         boot: identity.boot,
@@ -452,5 +463,18 @@ mod tests {
         let error = DataDirectory::open(directory.path()).unwrap_err();
         assert!(matches!(error, IdentityError::Damaged { .. }), "{error}");
         assert_eq!(fs::read(directory.path().join(IDENTITY_FILE)).unwrap(), b"{");
+    }
+
+    #[test]
+    fn the_version_is_read_first_and_may_be_missing() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = |fields: &str| {
+            let text = format!(r#"{{"magic": "{MAGIC}", {fields}}}"#);
+            fs::write(directory.path().join(IDENTITY_FILE), text).unwrap();
+            DataDirectory::open(directory.path()).map(|data| data.identity().boot)
+        };
+        assert_eq!(open(&format!(r#""node_id": "{}", "boot": 4"#, Uuid::nil())).unwrap(), 5);
+        let error = open(r#""version": 2, "boot": "another layout""#).unwrap_err().to_string();
+        assert!(error.contains("version 2 of the format 'identity'"), "{error}");
     }
 }

@@ -8,6 +8,7 @@ mod deadline;
 mod dial;
 pub mod embedded;
 mod exchange;
+mod format;
 pub mod fs;
 pub mod identity;
 pub mod job;

@@ -4,7 +4,7 @@
 //! as text, since a start must not fail for it, nor may it vanish.
 
 use rainstorm_engine::function::Registry;
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use crate::catalog::{Catalog, Unreadable};
 use crate::define::Definer;
@@ -13,17 +13,23 @@ use crate::parse::{self, Attempt};
 use crate::session::Session;
 use crate::statement::{ObjectKind, Statement};
 
+/// The newest version of the catalog's format that this release reads.
+const VERSION: u32 = 1;
+/// Begins the first line of a catalog, followed by its version. Version 1 is written without that line.
+const HEADER: &str = "-- rainstorm catalog ";
+
 /// Makes a catalog of its script.
 ///
 /// # Errors
-/// Where the script does not consist of CREATE statements.
+/// If the script has a newer format, or does not consist of CREATE statements.
 pub(crate) fn catalog(functions: &Registry, script: &str) -> Result<Catalog, SqlErrors> {
+    check_version(script)?;
     let mut session = Session::default();
     let definer = Definer { functions, base_directory: "/", checked: false };
     for attempt in parse::parse_each(script)? {
         let Some(kind) = created_kind(&attempt.tokens) else {
             let span = attempt.tokens.first().map(|token| token.span);
-            let span = span.unwrap_or_else(sqlparser::tokenizer::Span::empty);
+            let span = span.unwrap_or_else(Span::empty);
             let message = "a catalog consists of CREATE statements";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message).into());
         };
@@ -32,6 +38,19 @@ pub(crate) fn catalog(functions: &Registry, script: &str) -> Result<Catalog, Sql
         }
     }
     Ok(session.catalog)
+}
+
+fn check_version(script: &str) -> Result<(), SqlErrors> {
+    let header = script.lines().next().and_then(|line| line.strip_prefix(HEADER));
+    let found = header.and_then(|version| version.parse().ok()).unwrap_or(1);
+    if found <= VERSION {
+        return Ok(());
+    }
+    let message = format!(
+        "it has version {found} of the format 'catalog', and this release reads versions up to \
+         {VERSION}; use a newer release"
+    );
+    Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message).into())
 }
 
 fn define(

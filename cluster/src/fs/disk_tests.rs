@@ -168,3 +168,21 @@ async fn small_files_that_are_deleted_leave_the_log_of_a_full_disk() {
     let stored: u64 = disk.list(&directory).unwrap().iter().map(length).sum();
     assert!(stored < 100_000, "{stored} bytes");
 }
+
+#[tokio::test]
+async fn a_log_that_takes_no_more_writes_reports_its_failure() {
+    let mut failures = 0;
+    for step in 0..4 {
+        let disk = SimulatedDisk::default();
+        let config = Config { snapshot_after_bytes: u64::MAX, ..config(&disk) };
+        let fs = Sdfs::open(config).await.unwrap();
+        let store = SdfsStore::new(fs.clone());
+        disk.inject(Fault::Error, step);
+        let _ = store.put(&"first".into(), "1".into()).await;
+        disk.heal();
+        let is_refused = store.put(&"second".into(), "2".into()).await.is_err();
+        assert_eq!(fs.replica().failure().is_some(), is_refused, "step {step}");
+        failures += usize::from(is_refused);
+    }
+    assert!(failures > 0, "one of the steps is the sync");
+}

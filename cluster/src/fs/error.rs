@@ -139,6 +139,19 @@ impl FsError {
         move |source| Self::Io { context, source: Arc::new(source) }
     }
 
+    /// Returns the message, followed by what the operating system said.
+    pub(crate) fn with_cause(&self) -> String {
+        match self {
+            Self::Io { context, source } => format!("{context}: {source}"),
+            other => other.to_string(),
+        }
+    }
+
+    /// Refuses data of a newer release. Unlike `Corrupt`, this never causes the data to be set aside.
+    pub(crate) fn unsupported(what: &str, reason: impl std::fmt::Display) -> Self {
+        Self::Invalid(format!("cannot read {what}: {reason}"))
+    }
+
     pub(crate) fn unavailable(reason: impl Into<String>) -> Self {
         Self::Remote { kind: FsErrorKind::Unavailable, reason: reason.into() }
     }

@@ -10,7 +10,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::TryStreamExt as _;
 use object_store::path::Path;
@@ -37,13 +36,7 @@ const WRITE_ATTEMPTS_MAX: usize = 4;
 pub struct CheckpointStore {
     store: Arc<dyn ObjectStore>,
     directory: Path,
-    writer: Arc<Writer>,
-}
-
-#[derive(Debug)]
-struct Writer {
-    name: String,
-    requests: AtomicU64,
+    writer: Arc<str>,
 }
 
 /// A `head` as this process last read or wrote it, and the right to replace exactly that one.
@@ -58,12 +51,11 @@ pub struct HeldHead {
 }
 
 impl CheckpointStore {
-    /// Makes the store of a job whose objects are under `directory`. `writer` is unique among all
-    /// processes that ever write there.
+    /// Makes the store of a job whose objects are under `directory`. `writer` names this process
+    /// in the heads that it writes.
     #[must_use]
     pub fn new(store: Arc<dyn ObjectStore>, directory: Path, writer: &str) -> Self {
-        let writer = Writer { name: writer.to_owned(), requests: AtomicU64::new(0) };
-        Self { store, directory, writer: Arc::new(writer) }
+        Self { store, directory, writer: writer.into() }
     }
 
     /// Returns the directory under which workers write state files.
@@ -265,8 +257,7 @@ impl CheckpointStore {
     /// # Errors
     /// `Storage`.
     pub async fn remove_savepoint(&self, file_name: &str) -> Result<bool> {
-        let mut failure = None;
-        for _ in 0..WRITE_ATTEMPTS_MAX {
+        let head = loop {
             let Some(current) = self.head().await? else { return Ok(false) };
             let mut head = current.head.clone();
             head.savepoints.retain(|savepoint| savepoint.file_name() != file_name);
@@ -274,12 +265,18 @@ impl CheckpointStore {
                 return Ok(false);
             }
             match self.replace(Some(&current), head).await {
-                Ok(held) => return self.collect_garbage(&held.head).await.map(|_| true),
-                // The job has committed a checkpoint meanwhile.
-                Err(error) => failure = Some(error),
+                Ok(held) => break held.head,
+                // A checkpoint or another removal came first, so every retry follows progress.
+                Err(Error::Invalid(_)) => {}
+                Err(error) => return Err(error),
             }
+        };
+        // A concurrent removal may delete a manifest that this head names. It then collects the
+        // files of both savepoints.
+        if let Err(error) = self.collect_garbage(&head).await {
+            tracing::debug!(%error, "the files of a removed savepoint are deleted later");
         }
-        Err(failure.unwrap_or_else(|| Error::Internal("nothing was tried".to_owned())))
+        Ok(true)
     }
 
     /// Writes a manifest. Writing the same one again does no harm.
@@ -355,8 +352,8 @@ impl CheckpointStore {
     /// does not say.
     async fn replace(&self, current: Option<&HeldHead>, mut head: Head) -> Result<HeldHead> {
         let path = self.head_path();
-        let number = self.writer.requests.fetch_add(1, Ordering::Relaxed);
-        head.request_id = format!("{}-{number}", self.writer.name);
+        // Random, not counted: one process opens many stores for the same job.
+        head.request_id = format!("{}-{}", self.writer, unique_id().simple());
         let body = json::encode(&head)?;
         let mut failure = None;
         for _ in 0..WRITE_ATTEMPTS_MAX {

@@ -1,5 +1,8 @@
 //! What a node says, or what the cluster's files have of it.
 
+use std::error::Error as _;
+use std::fmt::Display;
+use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +46,31 @@ pub(crate) enum Answer {
     Lost,
 }
 
+/// Why a node could not be asked.
+#[derive(Debug)]
+pub(super) enum NoAnswer {
+    /// The connection was refused, so its process has ended, even if the membership does not know yet.
+    NotListening,
+    /// It may still be running.
+    Other(String),
+}
+
+impl NoAnswer {
+    fn of_connecting(error: &tonic::transport::Error) -> Self {
+        let causes = std::iter::successors(error.source(), |&cause| cause.source());
+        let mut causes = causes.filter_map(|cause| cause.downcast_ref::<io::Error>());
+        if causes.any(|cause| cause.kind() == io::ErrorKind::ConnectionRefused) {
+            Self::NotListening
+        } else {
+            Self::other("it cannot be reached")
+        }
+    }
+
+    fn other(reason: impl Display) -> Self {
+        Self::Other(reason.to_string())
+    }
+}
+
 /// Whoever has lines of a node.
 #[derive(Debug)]
 pub(crate) struct Source {
@@ -62,25 +90,25 @@ impl Source {
         address: &str,
         caller: &Caller,
         request: SearchRequest,
-    ) -> Result<(Self, u64), String> {
+    ) -> Result<(Self, u64), NoAnswer> {
         let opened = async {
-            let endpoint = endpoint(address, caller).map_err(|error| error.to_string())?;
+            let endpoint = endpoint(address, caller).map_err(NoAnswer::other)?;
             let channel =
-                endpoint.connect().await.map_err(|_| "it cannot be reached".to_owned())?;
+                endpoint.connect().await.map_err(|error| NoAnswer::of_connecting(&error))?;
             let mut client =
                 LogsClient::new(limited(channel)).max_decoding_message_size(MAX_MESSAGE_BYTES);
-            let told = |status: Status| status.message().to_owned();
+            let told = |status: Status| NoAnswer::other(status.message());
             let mut replies = client.search(request).await.map_err(told)?.into_inner();
             match replies.message().await.map_err(told)?.and_then(|reply| reply.part) {
                 Some(Reply::Origin(origin)) => Ok((origin, replies)),
-                _ => Err("it does not say who it is".to_owned()),
+                _ => Err(NoAnswer::other("it does not say who it is")),
             }
         };
         let (Origin { node, begin }, replies) = tokio::select! {
             opened = opened => opened?,
-            () = SystemClock.sleep(ANSWER_TIMEOUT) => return Err("it does not answer".to_owned()),
+            () = SystemClock.sleep(ANSWER_TIMEOUT) => return Err(NoAnswer::other("it does not answer")),
         };
-        let uuid = Uuid::from_slice(&node).map_err(|error| error.to_string())?;
+        let uuid = Uuid::from_slice(&node).map_err(NoAnswer::other)?;
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
         tokio::spawn(hand_on(replies, sender));
         Ok((Self { name: name.to_owned(), uuid, answers }, begin))

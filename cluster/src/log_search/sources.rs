@@ -9,7 +9,7 @@ use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::MemberStatus;
 use uuid::Uuid;
 
-use super::source::Source;
+use super::source::{NoAnswer, Source};
 use crate::dial::Caller;
 use crate::logs::{Archived, AtRest, archived};
 
@@ -54,6 +54,7 @@ impl Sources {
     pub(crate) async fn begin(&self, members: &[MemberStatus]) -> Begun {
         let wanted = members.iter().filter(|member| self.wants(&member.name));
         let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| is_gone(member));
+        let mut gone: Vec<String> = gone.into_iter().map(|member| member.name.clone()).collect();
         let ask = async |member: &MemberStatus| {
             let MemberStatus { name, address, .. } = member;
             let request = self.request_to(member.uuid.parse().unwrap_or_default());
@@ -68,14 +69,14 @@ impl Sources {
                     answered.insert(source.uuid, begin);
                     begun.sources.push(source);
                 }
-                Err(reason) => begun.troubles.push((name, reason)),
+                Err(NoAnswer::NotListening) => gone.push(name),
+                Err(NoAnswer::Other(reason)) => begun.troubles.push((name, reason)),
             }
         }
         match self.archived(|segment| is_missing(segment, &answered)).await {
             Ok(kept) => {
                 let has = |name: &str| kept.iter().any(|source| source.name == name);
-                let gone = gone.into_iter().map(|member| member.name.clone());
-                (begun.gone, begun.lost) = gone.partition(|name| has(name));
+                (begun.gone, begun.lost) = gone.into_iter().partition(|name| has(name));
                 begun.sources.extend(kept);
             }
             Err(reason) => begun.troubles.push(("nodes that are gone".to_owned(), reason)),

@@ -167,8 +167,17 @@ impl Journal {
                     continue;
                 }
             }
-            // Of one that cannot be read the time is later by now than its numbers.
-            let Ok(segment) = Segment::open(&path) else { continue };
+            let segment = match Segment::open(&path) {
+                Ok(segment) => segment,
+                Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                    return Err(io::Error::new(
+                        error.kind(),
+                        format!("{}: {error}", path.display()),
+                    ));
+                }
+                // Of one that cannot be read the time is later by now than its numbers.
+                Err(_) => continue,
+            };
             end = segment.blocks.last().map_or(first, |last| last.stats.end());
             if !is_complete {
                 state.take_up(first, &path, &segment)?;
@@ -441,6 +450,18 @@ mod tests {
         say(&journal, "c", START_US + 20);
         let (lines, troubles) = found(&journal.parts(0));
         assert_eq!((&*lines, troubles.len(), journal.begin()), ("b c", 1, START_US as u64));
+    }
+
+    #[test]
+    fn a_segment_of_a_newer_release_is_refused_and_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(file_name(START_US as u64, false));
+        fs::write(&path, "rainstorm log 2\nanother layout").unwrap();
+        let told = "version 2 of the format 'log'";
+        let error = Journal::open(directory.path(), Config::default(), 0).unwrap_err();
+        assert!(error.to_string().contains(told), "{error}");
+        let (_, troubles) = found(&[Part::File(path)]);
+        assert!(troubles[0].contains(told), "{troubles:?}");
     }
 
     #[test]

@@ -17,7 +17,9 @@ use bytes::Bytes;
 use super::block::{Block, Stats};
 use super::grams::Grams;
 use super::number::{Reader, put, put_bytes};
+use crate::format::Format;
 
+const FORMAT: Format = Format::new("log", 1);
 pub(super) const MAGIC: &[u8] = b"rainstorm log 1\n";
 const BLOCK: [u8; 4] = *b"rlB\x01";
 const INDEX: [u8; 4] = *b"rlI\x01";
@@ -151,7 +153,7 @@ impl Segment {
     /// Opens a segment on this machine's disk.
     ///
     /// # Errors
-    /// Where it cannot be read. Damage is none.
+    /// If it cannot be read, or `Unsupported` if it has a newer format. Damage is not an error.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         Self::read(Source::File(File::open(path)?))
     }
@@ -169,6 +171,9 @@ impl Segment {
 
     fn read(source: Source) -> io::Result<Self> {
         let length = source.length()?;
+        let header = source.read(0..length.min(Format::HEADER_BYTES_MAX))?;
+        let unsupported = |newer| io::Error::new(io::ErrorKind::Unsupported, newer);
+        FORMAT.check_header(&header).map_err(unsupported)?;
         match Self::by_index(&source, length)? {
             Some(blocks) => Ok(Self { source, blocks, damaged_bytes: 0, torn_bytes: 0 }),
             None => Self::by_frames(source, length),

@@ -8,23 +8,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use rainstorm_engine::Result;
 use rainstorm_engine::time::{Clock, TimestampMs};
-use rainstorm_engine::{Error, Result};
 use rainstorm_proto::membership::MemberStatus;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::jobs::Jobs;
 use super::workers::Workers;
+use crate::format::{Format, NewerFormat};
 use crate::job::Message;
 use crate::job::{WorkerId, json};
 use crate::membership::boot_of;
 use crate::node::Context;
 
 /// The version of the layout.
-const FORMAT: u16 = 1;
+const VERSION: u32 = 1;
+const FORMAT: Format = Format::new("admin states", VERSION);
 /// How long a worker that leaves waits for its tasks to move.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time between two looks whether they have.
@@ -34,12 +36,28 @@ const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AdminStates {
-    format: u16,
+    #[serde(default)]
+    format: u32,
     /// Which start of each node is drained: the next one takes tasks again.
     drained: BTreeMap<String, u64>,
     /// Until when the silence of each node is borne, by the wall clock: no other lasts from one master to the
     /// next.
     maintained: BTreeMap<String, TimestampMs>,
+}
+
+/// The only field that every version has.
+#[derive(Deserialize)]
+struct Versioned {
+    #[serde(default)]
+    format: u32,
+}
+
+/// Refuses stored states that a newer release wrote.
+async fn check_version(store: &dyn ObjectStore) -> Result<(), NewerFormat> {
+    match json::read::<Versioned>(store, &path()).await {
+        Ok(Some((Versioned { format }, _))) => FORMAT.check(format),
+        _ => Ok(()),
+    }
 }
 
 fn path() -> Path {
@@ -51,16 +69,18 @@ impl AdminStates {
     /// must not keep a master from leading.
     ///
     /// # Errors
-    /// `Storage`.
+    /// `Storage` if not even the file's metadata can be read.
     async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
-        match json::read::<Self>(&**store, &path(), 1).await {
-            Ok(states) => Ok(states.map(|(states, _)| states).filter(|it| it.format == FORMAT)),
-            Err(error @ Error::Restore { .. }) => {
-                tracing::error!(%error, "nodes that were drained get tasks again");
-                Ok(None)
-            }
-            Err(error) => Err(error),
-        }
+        let error = match check_version(&**store).await {
+            Err(newer) => newer.to_string(),
+            Ok(()) => match json::read::<Self>(&**store, &path(), FORMAT).await {
+                Ok(states) => return Ok(states.map(|(states, _)| states)),
+                Err(error) if store.head(&path()).await.is_err() => return Err(error),
+                Err(error) => error.to_string(),
+            },
+        };
+        tracing::error!(path = %path(), error, "nodes that were drained get tasks again");
+        Ok(None)
     }
 
     /// Returns what is asked of the workers now, of those that `boots` has with their last start.
@@ -72,7 +92,7 @@ impl AdminStates {
         let maintained = workers.maintained();
         let maintained = maintained.iter().filter(|(_, until)| **until > now);
         Self {
-            format: FORMAT,
+            format: VERSION,
             drained: drained.map(|(node, boot)| (name(node), *boot)).collect(),
             maintained: maintained.map(|(node, end)| (name(node), until(end.since(now)))).collect(),
         }
@@ -169,8 +189,13 @@ impl Admin {
         let members = self.node.members.list().into_iter();
         let boots = members.map(|it| (WorkerId::new(&it.name), boot_of(it.incarnation))).collect();
         let states = AdminStates::of(&self.workers, &boots, &*self.node.clock);
-        if let Err(error) = json::write(&*self.node.files, &path(), &states).await {
-            tracing::warn!(%error, "the next master will not know which nodes get nothing new");
+        let files = &*self.node.files;
+        let written = match check_version(files).await {
+            Ok(()) => json::write(files, &path(), &states).await.map_err(|it| it.to_string()),
+            Err(newer) => Err(newer.to_string()),
+        };
+        if let Err(error) = written {
+            tracing::warn!(error, "the next master will not know which nodes get nothing new");
         }
     }
 }
@@ -200,5 +225,17 @@ mod tests {
         members.die("drained");
         members.join("drained", 4, "127.0.0.1:1");
         assert_eq!(master(&members, &files).await.admin.members()[2].admin_state, "in-service");
+    }
+
+    #[tokio::test]
+    async fn unreadable_states_do_not_block_a_master_and_newer_ones_are_not_overwritten() {
+        for (stored, is_kept) in [("{", false), (r#"{"format": 2, "other": []}"#, true)] {
+            let (members, files) = (Arc::new(FakeMembers::default()), files());
+            files.put(&path(), stored.into()).await.unwrap();
+            let admin = master(&members, &files).await.admin;
+            admin.maintain(WorkerId::new("node"), Duration::from_hours(1)).await;
+            let found = files.get(&path()).await.unwrap().bytes().await.unwrap();
+            assert_eq!(found == stored, is_kept, "{stored}");
+        }
     }
 }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::gbp;
 use super::gossip::Gossip;
 use super::swim::{Claim, Refusal, Update};
-use super::{Membership as _, Role};
+use super::{Member, Membership as _, Role, release};
 use crate::dial::{self, Caller};
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::refusals;
@@ -101,17 +101,21 @@ pub(super) async fn exchange(
     };
     let mut request = Request::new(request);
     request.set_timeout(TIMEOUT);
-    let ExchangeReply { cluster_id, updates } = client.exchange(request).await?.into_inner();
+    let explain = |status: Status| {
+        release::explain_refusal(status.message()).map_or(status, Status::failed_precondition)
+    };
+    let reply = client.exchange(request).await.map_err(explain)?;
+    let ExchangeReply { cluster_id, updates } = reply.into_inner();
     let cluster_id = gbp::id(&cluster_id)
         .ok_or_else(|| Status::failed_precondition("it does not tell its cluster's id"))?;
     Ok((cluster_id, updates.into_iter().filter_map(gbp::update_from_wire).collect()))
 }
 
-/// Refuses nodes of other versions and clusters.
+/// Refuses nodes of incompatible versions and of other clusters.
 fn check_origin(request: &ExchangeRequest, cluster_id: Uuid, version: &str) -> Result<(), Status> {
-    if request.version != version {
+    if let Err(why) = release::check(&request.version, version) {
         return Err(Status::failed_precondition(format!(
-            "it is of version {}, the cluster of version {version}",
+            "it is of version {}, the cluster of version {version}; {why}",
             if request.version.is_empty() { "0.0" } else { &request.version }
         )));
     }
@@ -151,6 +155,19 @@ fn sender_of(request: &Request<ExchangeRequest>) -> (String, String) {
 pub(crate) struct Exchanging(pub(crate) Arc<Gossip>);
 
 impl Exchanging {
+    /// Refuses a new member whose version is incompatible with any other member. This node may be adjacent to both.
+    fn check_against_members(&self, new: &Member) -> Result<(), Status> {
+        for (member, _) in self.0.members().iter().filter(|(it, _)| it.uuid != new.uuid) {
+            release::check(&new.version, &member.version).map_err(|why| {
+                Status::failed_precondition(format!(
+                    "it is of version {}, member {} of version {}; {why}",
+                    new.version, member.id, member.version
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
     /// Takes what a node knows, and with that the node itself, and returns what this one does.
     async fn answer(&self, request: ExchangeRequest) -> Result<ExchangeReply, Status> {
         let cluster_id = self.0.cluster_id();
@@ -162,6 +179,7 @@ impl Exchanging {
         if let Some(member) = known.first().and_then(|update| update.member.as_ref())
             && !self.0.has(member)
         {
+            self.check_against_members(member)?;
             reach(&member.address).await?;
         }
         let updates = self.0.exchanged(known).map_err(|refusal| match refusal {

@@ -17,7 +17,7 @@ use super::gbp::{self, PACKET_BYTES_MAX, Unusable};
 use super::hosts::Hosts;
 use super::seal::{Opener, Sealer};
 use super::swim::{Claim, Config, Effect, Packet, Refusal, Swim, Update};
-use super::{Event, Health, Member, Membership, Role, list};
+use super::{Event, Health, Member, Membership, Role, list, release};
 use crate::dial::Caller;
 use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::identity::unique_id;
@@ -120,11 +120,16 @@ impl Gossip {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Becomes a member by the node at an address, however long that takes.
+    /// Becomes a member by the node at an address, however long that takes. While that node does not answer, the
+    /// seeds are tried too.
     ///
     /// # Errors
     /// Why that node does not take this one in.
-    pub(crate) async fn join(self: &Arc<Self>, address: &str) -> Result<(), String> {
+    pub(crate) async fn join(
+        self: &Arc<Self>,
+        address: &str,
+        seeds: &[String],
+    ) -> Result<(), String> {
         let mut warned = false;
         loop {
             match self.exchange_all(address).await {
@@ -138,6 +143,11 @@ impl Gossip {
                     warned = true;
                 }
                 Err(_) => {}
+            }
+            for seed in seeds.iter().filter(|seed| *seed != address) {
+                if self.exchange_all(seed).await.is_ok() {
+                    return Ok(());
+                }
             }
             self.clock.sleep(RETRY_INTERVAL).await;
         }
@@ -153,6 +163,22 @@ impl Gossip {
         let (_, updates) = found?;
         self.change(|swim, now, effects| swim.merge(now, updates, effects));
         Ok(())
+    }
+
+    /// Asks which node listens at an address, and exchanges with it unless it is a member or this node itself.
+    ///
+    /// # Errors
+    /// Those of [`exchange_all`](Self::exchange_all).
+    pub(crate) async fn meet_seed(self: &Arc<Self>, address: &str) -> Result<Uuid, Status> {
+        let (_, updates) =
+            exchange(address, Some(self.cluster_id), Vec::new(), &self.caller).await?;
+        // A reply begins with its sender.
+        let node = updates.first().map(|update| update.node);
+        let node = node.ok_or_else(|| Status::unavailable("the node does not identify itself"))?;
+        if self.members().iter().all(|(member, _)| member.uuid != node) {
+            self.exchange_all(address).await?;
+        }
+        Ok(node)
     }
 
     /// Has this node stop.
@@ -278,8 +304,12 @@ impl Gossip {
                 Effect::KeepOut(member) => {
                     let Member { id, address, version, .. } = &*member;
                     let own = &state.swim.own().version;
-                    let reason = format!("it is of version {version}, this node of version {own}");
-                    self.refusals.note(id.as_str(), address, &reason);
+                    if let Err(why) = release::check(version, own) {
+                        let reason = format!(
+                            "it is of version {version}, this node of version {own}; {why}"
+                        );
+                        self.refusals.note(id.as_str(), address, &reason);
+                    }
                 }
                 Effect::Stop(reason) => {
                     self.refused.send_replace(Some(reason));

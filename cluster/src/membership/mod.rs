@@ -9,7 +9,9 @@ mod gbp;
 mod gossip;
 mod hosts;
 mod list;
+mod release;
 mod seal;
+mod seeds;
 pub mod swim;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ use uuid::Uuid;
 pub(crate) use self::exchange::{Contact, find_cluster};
 pub use self::gossip::Gossip;
 pub(crate) use self::list::{leader_of, table_of_members};
+pub(crate) use self::seeds::Seeds;
 pub(crate) use self::swim::boot_of;
 
 /// Names a node of the cluster.

@@ -74,7 +74,7 @@ async fn a_hundred_nodes_that_join_at_once_know_each_other() {
     for node in &nodes[1..] {
         told.push(node.gossip.subscribe().1);
         let (gossip, by) = (Arc::clone(&node.gossip), nodes[0].address.clone());
-        joining.spawn(async move { gossip.join(&by).await });
+        joining.spawn(async move { gossip.join(&by, &[]).await });
     }
     for joined in joining.join_all().await {
         joined.expect("it is taken in");
@@ -95,13 +95,44 @@ async fn a_hundred_nodes_that_join_at_once_know_each_other() {
 }
 
 #[tokio::test]
-async fn nodes_of_two_versions_refuse_each_other_by_name() {
-    let (old, new) = (Node::start(0, "1.4").await, Node::start(1, "1.5").await);
-    for (joins, by, told) in [
-        (&new, &old, "it is of version 1.5, the cluster of version 1.4"),
-        (&old, &new, "it is of version 1.4, the cluster of version 1.5"),
-    ] {
-        assert_eq!(joins.gossip.join(&by.address).await, Err(told.to_owned()));
-        assert_eq!((joins.alive(), by.alive()), (1, 1));
+async fn nodes_of_incompatible_versions_refuse_each_other_by_name() {
+    for (old, new, remedy) in
+        [("0.1.0", "0.2.0", "needs a full stop"), ("0.2.0", "0.4.0", "one minor release at a time")]
+    {
+        let nodes = [(Node::start(0, old).await, old), (Node::start(1, new).await, new)];
+        for [(joins, own), (by, other)] in [[&nodes[0], &nodes[1]], [&nodes[1], &nodes[0]]] {
+            let told = joins.gossip.join(&by.address, &[]).await.unwrap_err();
+            let versions = format!("it is of version {own}, the cluster of version {other}; ");
+            assert!(told.starts_with(&versions) && told.contains(remedy), "{told}");
+            assert_eq!((joins.alive(), by.alive()), (1, 1));
+        }
     }
+}
+
+#[tokio::test]
+async fn a_cluster_spans_two_adjacent_releases_and_no_third() {
+    let (old, new) = (Node::start(0, "0.2.1").await, Node::start(1, "0.3.0").await);
+    new.gossip.join(&old.address, &[]).await.unwrap();
+    assert_eq!((old.alive(), new.alive()), (2, 2));
+    let told = Node::start(2, "0.4.0").await.gossip.join(&new.address, &[]).await.unwrap_err();
+    assert!(told.starts_with("it is of version 0.4.0, member node-0 of version 0.2.1"), "{told}");
+}
+
+#[tokio::test]
+async fn a_seed_may_be_the_node_itself() {
+    let (one, other) = (Node::start(0, "0.2.0").await, Node::start(1, "0.2.0").await);
+    assert_eq!(one.gossip.meet_seed(&one.address).await.unwrap(), Uuid::from_u128(1));
+    assert_eq!(one.alive(), 1);
+    assert_eq!(one.gossip.meet_seed(&other.address).await.unwrap(), Uuid::from_u128(2));
+    assert_eq!((one.alive(), other.alive()), (2, 2));
+}
+
+#[tokio::test]
+async fn a_node_joins_through_a_seed_if_the_master_is_down() {
+    let (new, seed) = (Node::start(0, "0.2.0").await, Node::start(1, "0.2.0").await);
+    let master = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = master.local_addr().unwrap().to_string();
+    let _closing = tokio::spawn(async move { while master.accept().await.is_ok() {} });
+    new.gossip.join(&address, std::slice::from_ref(&seed.address)).await.unwrap();
+    assert_eq!(new.alive(), 2);
 }

@@ -1,14 +1,12 @@
 //! `/metrics`, `/healthz` and `/readyz`.
 
 use std::fmt;
-use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, HeaderName};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use object_store::ObjectStoreExt as _;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
@@ -21,15 +19,13 @@ use super::Monitor;
 use super::samples::Sample;
 use crate::worker::incoming;
 
-/// Just below the second that Kubernetes waits by default.
-const READY_TIMEOUT: Duration = Duration::from_millis(900);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Returns the three, beside which services of gRPC may stand.
 pub(crate) fn routes(monitor: Monitor) -> Routes {
     axum::Router::new()
         .route("/metrics", get(metrics))
-        .route("/healthz", get(async || "ok\n"))
+        .route("/healthz", get(healthy))
         .route("/readyz", get(ready))
         .with_state(monitor)
         .into()
@@ -60,11 +56,18 @@ pub(crate) async fn serve_joining(listener: &TcpListener) {
     }
 }
 
-/// A node is of use while a master that leads answers it. Gossip would not do: who hears nobody accuses nobody.
-async fn ready(State(monitor): State<Monitor>) -> (StatusCode, &'static str) {
-    match tokio::time::timeout(READY_TIMEOUT, monitor.node.files.head(&"_ready".into())).await {
-        Ok(Ok(_) | Err(object_store::Error::NotFound { .. })) => (StatusCode::OK, "ok\n"),
-        _ => (StatusCode::SERVICE_UNAVAILABLE, "no master leads\n"),
+async fn healthy(State(monitor): State<Monitor>) -> (StatusCode, String) {
+    verdict(monitor.check_health().await)
+}
+
+async fn ready(State(monitor): State<Monitor>) -> (StatusCode, String) {
+    verdict(monitor.check_ready().await)
+}
+
+fn verdict(checked: Result<(), String>) -> (StatusCode, String) {
+    match checked {
+        Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason + "\n"),
     }
 }
 

@@ -13,13 +13,14 @@ use datafusion::logical_expr::Operator::{self, Eq, Gt, GtEq, Lt, LtEq};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use rainstorm_engine::batch::TARGET_BATCH_ROWS;
 use rainstorm_engine::storage::{SystemRows, SystemScan};
+use rainstorm_engine::time::Instant;
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::logs::SearchRequest;
 use uuid::Uuid;
 
 use super::rows::{Columns, Rows};
-use super::tables::missing;
-use crate::log_search::{Merge, Merged, Sources, level_to_wire};
+use super::tables::{RETRY_INTERVAL, VERDICT_TIMEOUT, missing};
+use crate::log_search::{Begun, Merge, Merged, Sources, level_to_wire};
 use crate::logs::{Found, Level};
 use crate::node::Context;
 
@@ -49,6 +50,7 @@ pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Resul
         merge: None,
         looked_ms: None,
         skipped: 0,
+        deadline: None,
     };
     stream::try_unfold(reader, Reader::next).boxed()
 }
@@ -87,6 +89,8 @@ struct Reader {
     looked_ms: Option<i64>,
     /// Damaged lines that were not told of yet.
     skipped: u64,
+    /// Until when a bounded query retries, set at its first failure.
+    deadline: Option<Instant>,
 }
 
 impl Reader {
@@ -105,21 +109,43 @@ impl Reader {
         Ok(Some((SystemRows { rows, position, watermark, skipped }, self)))
     }
 
-    /// Returns the next lines of a look; none at its end. A stream gets what is missing with a later one.
-    async fn lines(&mut self) -> Result<Vec<Found>> {
-        let merge = match &mut self.merge {
-            Some(merge) => merge,
-            none => {
-                if self.looked_ms.is_some() {
-                    self.node.clock.sleep(LOOK_INTERVAL).await;
-                }
-                self.looked_ms = Some(self.node.clock.now_ms());
-                let begun = self.sources.begin(&self.node.members.list()).await;
-                if let Some((node, trouble)) = begun.troubles.first().filter(|_| !self.follows) {
-                    return Err(missing("logs", node, trouble));
-                }
-                none.insert(Merge::new(begun.sources))
+    /// Asks all nodes. A stream gets what is missing with a later look; a bounded query retries.
+    async fn begin(&mut self) -> Result<Merge> {
+        if self.follows && self.looked_ms.is_some() {
+            self.node.clock.sleep(LOOK_INTERVAL).await;
+        }
+        loop {
+            self.looked_ms = Some(self.node.clock.now_ms());
+            let Begun { sources, troubles, .. } =
+                self.sources.begin(&self.node.members.list()).await;
+            // The copy in SDFS stands in for a node that the failure detector cannot reach either.
+            let members = self.node.members.list();
+            let is_replaced = |name: &str| {
+                members.iter().any(|member| member.name == name && member.state != "alive")
+                    && sources.iter().any(|source| source.name == name)
+            };
+            match troubles.iter().find(|(name, _)| !self.follows && !is_replaced(name)) {
+                Some((name, trouble)) => self.wait_to_retry(name, trouble).await?,
+                None => return Ok(Merge::new(sources)),
             }
+        }
+    }
+
+    /// Waits before the next attempt, or fails if the query has retried for too long.
+    async fn wait_to_retry(&mut self, node: &str, trouble: &str) -> Result<()> {
+        let now = self.node.clock.instant();
+        if now >= *self.deadline.get_or_insert(now + VERDICT_TIMEOUT) {
+            return Err(missing("logs", node, trouble));
+        }
+        self.node.clock.sleep(RETRY_INTERVAL).await;
+        Ok(())
+    }
+
+    /// Returns the next lines of a look; none at its end.
+    async fn lines(&mut self) -> Result<Vec<Found>> {
+        let mut merge = match self.merge.take() {
+            Some(merge) => merge,
+            None => self.begin().await?,
         };
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while lines.len() < TARGET_BATCH_ROWS && bytes < BATCH_BYTES {
@@ -130,8 +156,10 @@ impl Reader {
                     bytes += line.record.text.line().len();
                     lines.push(line);
                 }
+                // A node has died during the query, which resumes after the lines that it has read.
                 Some(Merged::Trouble(node, trouble)) if !self.follows => {
-                    return Err(missing("logs", &node, &trouble));
+                    self.wait_to_retry(&node, &trouble).await?;
+                    merge = self.begin().await?;
                 }
                 // A stream would meet the same damage with each look.
                 Some(Merged::Damage(peer, error, lines)) if !self.follows => {
@@ -142,6 +170,7 @@ impl Reader {
                 None => break,
             }
         }
+        self.merge = Some(merge);
         Ok(lines)
     }
 }

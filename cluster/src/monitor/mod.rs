@@ -1,10 +1,11 @@
 //! What a cluster tells of itself.
 //!
-//! - [`samples`]: a node's figures; [`http`]: the same for Prometheus, and whether the node is well
+//! - [`samples`]: a node's figures; [`http`]: the same for Prometheus, and the checks of [`health`]
 //! - [`service`]: a node's rows of the tables of the schema `rainstorm`, written by [`rows`]
 //! - [`tables`]: puts them together for a query; [`log_table`]: the same for the logs
 //! - [`summary`]: measures of tasks, for people
 
+mod health;
 pub(crate) mod http;
 mod log_table;
 mod rows;

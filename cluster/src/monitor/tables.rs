@@ -28,6 +28,11 @@ use crate::node::Context;
 /// How long a node may take to begin with its rows.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a query waits for a silent node to answer or to be declared dead.
+pub(super) const VERDICT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time between two attempts meanwhile.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Reads them as one node reaches the others.
 #[derive(Debug)]
 pub(crate) struct ClusterTables(pub(crate) Context);
@@ -68,11 +73,21 @@ async fn gather(node: Context, table: String) -> Result<Vec<RecordBatch>> {
     Ok(try_join_all(asked).await?.concat())
 }
 
+/// Returns a member's rows. A member that dies has none, and only the membership can tell that it has died.
 async fn ask_member(node: &Context, member: MemberStatus, table: &str) -> Result<Vec<RecordBatch>> {
     let connection = connection(&member.address, &node.caller);
     let connection =
         connection.map_err(|error| missing(table, &member.name, &error.to_string()))?;
-    ask(&member.name, connection, table).await
+    let deadline = node.clock.instant() + VERDICT_TIMEOUT;
+    let is_member =
+        |it: &MemberStatus| it.uuid == member.uuid && it.address == member.address && !is_gone(it);
+    loop {
+        match ask(&member.name, connection.clone(), table).await {
+            Err(_) if !node.members.list().iter().any(is_member) => return Ok(Vec::new()),
+            Err(_) if node.clock.instant() < deadline => node.clock.sleep(RETRY_INTERVAL).await,
+            answer => return answer,
+        }
+    }
 }
 
 async fn ask(who: &str, connection: Connection, table: &str) -> Result<Vec<RecordBatch>> {

@@ -21,7 +21,7 @@ use crate::ring::watch::Watch;
 const TEND_INTERVAL: Duration = Duration::from_millis(500);
 /// Looks without a leader after which something is said.
 const LOOKS_WITHOUT_LEADER: usize = 10;
-/// Time between two tries to open the catalog.
+/// Time between two tries to open the master.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long another master may take to take the lead of one that leaves.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,7 +37,7 @@ impl Leading {
     /// Begins with the master, if the node leads already, as it does where there is no other.
     ///
     /// # Errors
-    /// Where the catalog cannot be read.
+    /// If the list of jobs cannot be read.
     pub(super) async fn begin(
         files: Sdfs,
         context: Context,
@@ -48,7 +48,7 @@ impl Leading {
         let mut led = files.lead().borrow().own_term;
         if let Some(term) = led {
             match open(&context, term, takes_up).await {
-                // The catalog may lie on nodes that come once this one serves.
+                // Its files may be on nodes that join once this one serves.
                 Err(error) if takes_up && error.kind() == ErrorKind::Retry => led = None,
                 opened => {
                     current.send_replace(Some(opened?));

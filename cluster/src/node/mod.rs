@@ -5,8 +5,10 @@
 
 mod context;
 mod files;
+mod formats;
 mod leading;
 mod logging;
+mod meeting;
 mod original;
 mod server;
 mod working;
@@ -16,12 +18,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use rainstorm_engine::Error;
 use rainstorm_engine::time::{ClockRef, SystemClock};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::Code;
 use uuid::Uuid;
 
 pub(crate) use self::context::Context;
@@ -30,19 +32,18 @@ use self::files::{open_files, read_log, resign, retire, store};
 use self::leading::Leading;
 pub use self::logging::LogConfig;
 use self::logging::Logging;
+use self::meeting::meet;
 use self::server::{Listeners, serve};
 use self::working::Working;
 use crate::dial::{Caller, Route};
 use crate::fs::{self, Chunks, Sdfs};
-use crate::identity::{Contacts, DataDirectory, Identity, IdentityError};
+use crate::identity::{DataDirectory, Identity, IdentityError};
 use crate::key::ClusterKey;
 pub use crate::logs::{LineFormat, LogFiles};
 use crate::master::Master;
-use crate::membership::{Contact, Gossip, MembershipRef, Role, find_cluster};
+use crate::membership::{Contact, Gossip, MembershipRef, find_cluster};
 use crate::monitor::Monitor;
 
-/// Time between two looks for other masters.
-const MEET_INTERVAL: Duration = Duration::from_secs(1);
 /// How long other nodes may take to get chunks from one that is to end.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -137,7 +138,7 @@ pub enum StartError {
         /// What it said.
         reason: String,
     },
-    /// Anything else: the address is in use, the catalog cannot be read.
+    /// Anything else: the address is in use, or a file has a newer format.
     #[error(transparent)]
     Other(#[from] Error),
 }
@@ -151,7 +152,7 @@ pub struct Node {
     gossiping: JoinHandle<()>,
     stop: CancellationToken,
     serving: JoinHandle<()>,
-    /// Keeps in touch with the other masters, if it is one.
+    /// Contacts the seeds that are not members.
     meeting: Option<AbortOnDropHandle<()>>,
     files: Option<Sdfs>,
     chunks: Chunks,
@@ -168,6 +169,7 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(config: Config) -> Result<Self, StartError> {
+        formats::check(&config.data)?;
         let mut data = DataDirectory::open(&config.data)?;
         let clock = Arc::clone(&config.clock);
         let stored = config.master.then(|| read_log(&mut data, &config)).transpose()?;
@@ -184,8 +186,7 @@ impl Node {
         let Contact { cluster_id, master: first } = listeners.while_joining(look).await?;
         caller.join(cluster_id);
         let own = context::member(&name, &address, identity, &config);
-        let gossip = Gossip::new(own, cluster_id, socket, caller.clone(), Arc::clone(&clock));
-        let gossip = Arc::new(gossip);
+        let gossip = Arc::new(Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone()));
         let members = Arc::clone(&gossip) as MembershipRef;
         let leader = Route::to_leader(Arc::clone(&members), caller.clone(), &first);
         let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
@@ -232,10 +233,10 @@ impl Node {
             log,
             data,
         };
-        match node.published()? {
-            node if belongs => Ok(node.meeting_masters(config.join)),
-            node => node.joined(cluster_id, &first).await,
-        }
+        let node = node.published()?;
+        let node =
+            if belongs { node } else { node.joined(cluster_id, &first, &config.join).await? };
+        Ok(node.meeting_seeds(config.join))
     }
 
     /// Says in its directory where it is, if it is a master: commands that are given that find the cluster.
@@ -246,28 +247,33 @@ impl Node {
         Ok(self)
     }
 
-    /// Becomes a member by the node at an address.
-    async fn joined(mut self, cluster_id: Uuid, first: &str) -> Result<Self, StartError> {
-        if let Err(reason) = self.gossip.join(first).await {
+    /// Becomes a member through the node at `first`, or else through a seed.
+    async fn joined(
+        mut self,
+        cluster_id: Uuid,
+        first: &str,
+        seeds: &[String],
+    ) -> Result<Self, StartError> {
+        if let Err(reason) = self.gossip.join(first, seeds).await {
             self.stop().await;
             return Err(StartError::Refused { peer: first.to_owned(), reason });
         }
         self.data.join_cluster(cluster_id)?;
-        Ok(self.meeting_masters(Vec::new()))
+        Ok(self)
     }
 
-    /// Keeps in touch with the other masters from now on, if it is one. They may be at some addresses.
-    fn meeting_masters(mut self, addresses: Vec<String>) -> Self {
-        if let Some(files) = self.files.clone() {
-            let (contacts, context) = (self.data.contacts(), self.context.clone());
-            let config = fs::Config::of(&self.data, Arc::clone(&context.clock));
-            let retire = retire(fs::StoredLog::former_nodes(&config), files, context.clone());
-            let meet = meet(Arc::clone(&self.gossip), contacts, context, addresses);
-            let both = async {
-                tokio::join!(meet, retire);
-            };
-            self.meeting = Some(AbortOnDropHandle::new(tokio::spawn(both)));
-        }
+    /// Contacts the seeds from now on. A master also has its former ids removed from the voters.
+    fn meeting_seeds(mut self, named: Vec<String>) -> Self {
+        let contacts = self.files.is_some().then(|| self.data.contacts());
+        let meet = meet(Arc::clone(&self.gossip), self.context.clone(), named, contacts);
+        let retire = self.files.clone().map(|files| {
+            let config = fs::Config::of(&self.data, Arc::clone(&self.context.clock));
+            retire(fs::StoredLog::former_nodes(&config), files, self.context.clone())
+        });
+        let both = async {
+            tokio::join!(meet, OptionFuture::from(retire));
+        };
+        self.meeting = Some(AbortOnDropHandle::new(tokio::spawn(both)));
         self
     }
 
@@ -345,38 +351,6 @@ impl Node {
             files.replica().stop().await;
         }
         drop(self.data);
-    }
-}
-
-/// Keeps in mind where other masters are, and finds those that were known before the node started.
-async fn meet(gossip: Arc<Gossip>, contacts: Contacts, context: Context, named: Vec<String>) {
-    let mut known = contacts.read();
-    while context.members.members().len() < 2 && !(named.is_empty() && known.is_empty()) {
-        for address in named.iter().chain(&known).filter(|address| **address != context.address) {
-            match gossip.exchange_all(address).await {
-                Ok(()) => break,
-                // Where a master was that is only remembered, another cluster may be.
-                Err(status)
-                    if status.code() == Code::FailedPrecondition && named.contains(address) =>
-                {
-                    return gossip.refuse(format!("{address} says: {}", status.message()));
-                }
-                Err(_) => {}
-            }
-        }
-        context.clock.sleep(MEET_INTERVAL).await;
-    }
-    loop {
-        context.clock.sleep(MEET_INTERVAL).await;
-        let members = context.members.members().into_iter().map(|(member, _)| member);
-        let masters = members.filter(|member| member.roles.contains(&Role::Master));
-        let mut others: Vec<String> = masters.map(|member| member.address.to_string()).collect();
-        others.retain(|address| *address != context.address);
-        // The last one to stop still knows where the others were.
-        if others != known && !others.is_empty() {
-            contacts.write(&others);
-            known = others;
-        }
     }
 }
 

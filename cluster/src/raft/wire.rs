@@ -7,6 +7,9 @@ use rainstorm_proto::{log as proto, masters};
 use uuid::Uuid;
 
 use super::{Ballot, Content, Entry, Group, Kind, Message, Position};
+use crate::format::{Format, NewerFormat};
+
+const ENTRY_FORMAT: Format = Format::new("Raft entry", 1);
 
 pub(crate) fn bytes(node: Uuid) -> Bytes {
     Bytes::copy_from_slice(node.as_bytes())
@@ -59,11 +62,16 @@ impl From<&Entry> for proto::Entry {
             Content::Group(group) => Some(Written::Group(group.into())),
             Content::Command(bytes) => Some(Written::Command(bytes.clone())),
         };
-        Self { at: Some(entry.at.into()), content }
+        Self { at: Some(entry.at.into()), content, ..Self::default() }
     }
 }
 
-/// Reads an entry; `None` where it is none.
+/// Refuses entries of a newer format. Their content would be dropped, and they would be read as empty entries.
+pub(crate) fn check_entries(entries: &[proto::Entry]) -> Result<(), NewerFormat> {
+    entries.iter().try_for_each(|entry| ENTRY_FORMAT.check(entry.version))
+}
+
+/// Reads an entry that has passed [`check_entries`]; `None` if it is malformed.
 pub(crate) fn entry(entry: proto::Entry) -> Option<Entry> {
     use proto::entry::Content as Written;
     let content = match entry.content {

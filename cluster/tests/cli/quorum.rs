@@ -63,6 +63,10 @@ impl Quorum {
         self.directory.path().join(name)
     }
 
+    pub(crate) fn address(&self, name: &str) -> &str {
+        &self.addresses[name]
+    }
+
     /// Starts a master, where it listened before if it did. It joins those that run.
     pub(crate) async fn start(&mut self, name: &str) {
         let listen = self.addresses.get(name).map_or("127.0.0.1:0", String::as_str).to_owned();
@@ -75,12 +79,18 @@ impl Quorum {
     }
 
     pub(crate) async fn start_with(&mut self, name: &str, arguments: &[&str]) {
+        let masters = self.masters();
+        let join = if self.running.is_empty() { Vec::new() } else { vec!["--join", &*masters] };
+        let (child, address) = self.spawn(name, &[arguments, &join].concat()).await;
+        self.addresses.insert(name.to_owned(), address);
+        self.running.insert(name.to_owned(), child);
+    }
+
+    /// Starts a node and returns it with its address once it serves.
+    pub(crate) async fn spawn(&self, name: &str, arguments: &[&str]) -> (Child, String) {
         let mut command =
             rainstorm(self.directory.path(), &[role(name), "--name", name, "--data", name]);
         command.args(arguments).stderr(File::create(self.path(&format!("{name}.stderr"))).unwrap());
-        if !self.running.is_empty() {
-            command.args(["--join", &self.masters()]);
-        }
         // Its port may have been given to a connection meanwhile.
         let (child, line) = eventually("a master starts", async || {
             let mut child = command.spawn().unwrap();
@@ -89,8 +99,7 @@ impl Quorum {
             Some((child, line?))
         })
         .await;
-        self.addresses.insert(name.to_owned(), line.replace(role(name), "").trim().to_owned());
-        self.running.insert(name.to_owned(), child);
+        (child, line.replace(role(name), "").trim().to_owned())
     }
 
     pub(crate) async fn kill(&mut self, name: &str) {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -92,6 +92,8 @@ pub(crate) struct ChunkStore {
     groups: Mutex<BTreeSet<PathBuf>>,
     /// Why nothing is stored any more.
     failed: OnceLock<FsError>,
+    /// Whether the last file could not be written or synced, for another reason than a full disk.
+    last_write_failed: AtomicBool,
 }
 
 impl ChunkStore {
@@ -107,6 +109,7 @@ impl ChunkStore {
             closed: Mutex::new(false),
             groups: Mutex::default(),
             failed: OnceLock::new(),
+            last_write_failed: AtomicBool::new(false),
         };
         let prepare = || {
             for path in [directory, &store.chunks, &store.incoming] {
@@ -148,6 +151,18 @@ impl ChunkStore {
     fn touch(&self, id: &ChunkId) -> bool {
         let _not_removing = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
         self.held().touch(id.as_bytes(), self.number())
+    }
+
+    /// Tells whether a write has failed and none has succeeded since. Does not block.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failed.get().is_some() || self.last_write_failed.load(Ordering::Relaxed)
+    }
+
+    /// Checks that chunks can be stored, by writing and removing an empty one.
+    pub(crate) fn probe(&self) -> Result<()> {
+        self.failed.get().cloned().map_or(Ok(()), Err)?;
+        let written = self.write_incoming(&[]).and_then(|path| self.disk.remove(&path));
+        written.map_err(FsError::io(format!("write to {}", self.incoming.display())))
     }
 
     pub(crate) fn space(&self) -> Result<Space> {
@@ -246,11 +261,18 @@ impl ChunkStore {
     }
 
     fn write(&self, path: &Path, pieces: &[Bytes]) -> io::Result<()> {
+        self.disk.rename(&self.write_incoming(pieces)?, path)
+    }
+
+    /// Writes and syncs a chunk under a temporary name.
+    fn write_incoming(&self, pieces: &[Bytes]) -> io::Result<PathBuf> {
         let incoming = self.incoming.join(self.number().to_string());
         let header = header(pieces.iter().map(Bytes::len).sum());
         let pieces = pieces.iter().map(|piece| &piece[..]);
-        self.disk.write_synced(&incoming, std::iter::once(&header[..]).chain(pieces))?;
-        self.disk.rename(&incoming, path)
+        let written = self.disk.write_synced(&incoming, std::iter::once(&header[..]).chain(pieces));
+        let failed = written.as_ref().is_err_and(|it| it.kind() != io::ErrorKind::StorageFull);
+        self.last_write_failed.store(failed, Ordering::Relaxed);
+        written.map(|()| incoming)
     }
 
     /// Makes sure that a directory of chunks is there after a crash.
@@ -410,6 +432,15 @@ mod tests {
             assert!(matches!(store.put(&id, &["rain".into()]), Err(FsError::Failed { .. })));
         }
         assert_eq!(store.read(&id).unwrap(), "rain");
+        assert!(store.has_failed() && matches!(store.probe(), Err(FsError::Failed { .. })));
+    }
+
+    #[test]
+    fn a_newer_version_is_refused_and_the_chunk_is_kept() {
+        let (_directory, store, id) = stored(b"rain");
+        fs::write(store.path(&id), b"RSCK\x02\0 another layout").unwrap();
+        assert!(matches!(store.read(&id), Err(FsError::Version { found: 2, .. })));
+        assert!(store.held().get(id.as_bytes()).is_some());
     }
 
     #[test]

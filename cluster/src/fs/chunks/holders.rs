@@ -236,7 +236,7 @@ impl Holders {
     /// `Corrupt` where all say that they do not have it whole; else `Remote`, naming those that may.
     pub(super) async fn fetch_from(&self, id: ChunkId, nodes: Vec<Uuid>) -> Result<Bytes> {
         let (mut gets, mut asked, mut away) = (FuturesUnordered::new(), Vec::new(), Vec::new());
-        let mut nodes = nodes.into_iter();
+        let (mut nodes, mut newer) = (nodes.into_iter(), None);
         loop {
             if let Some(node) = nodes.next() {
                 asked.push(node);
@@ -250,8 +250,9 @@ impl Holders {
                 Some(Some((node, Err(error)))) => {
                     asked.retain(|other| *other != node);
                     away.extend((error.kind() != FsErrorKind::Data).then(|| node.to_string()));
+                    newer = newer.or(matches!(error, FsError::Version { .. }).then_some(error));
                 }
-                Some(None) => return Err(not_found(id, &away)),
+                Some(None) => return Err(newer.unwrap_or_else(|| not_found(id, &away))),
                 None => {}
             }
         }

@@ -1,18 +1,20 @@
 //! Index chunks: they hold the long lists of chunks, so that records stay small.
 //!
 //! An index chunk is a chunk like any other. Its bytes are entries, each the hash of a chunk and its length as four
-//! bytes, little-endian. One lists some 450 GiB.
+//! bytes, little-endian. One lists some 450 GiB. This is version 1, which has no header.
 
 use bytes::Bytes;
 
 use super::chunk::{CHUNK_BYTES, ChunkId};
 use super::own::Chunks;
+use crate::format::Format;
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::record::{ChunkList, ChunkRef, length_of};
 
 /// The most chunks of content that a record names itself.
 pub(crate) const DIRECT_CHUNKS: usize = 3;
 const ENTRY_BYTES: usize = 36;
+const FORMAT: Format = Format::new("index", 1);
 
 /// Returns the bytes of the index chunks that list some chunks.
 pub(crate) fn encode(chunks: &[ChunkRef]) -> Vec<Bytes> {
@@ -24,12 +26,15 @@ pub(crate) fn encode(chunks: &[ChunkRef]) -> Vec<Bytes> {
         .collect()
 }
 
-fn decode(bytes: &[u8]) -> Option<Vec<ChunkRef>> {
+fn decode(id: ChunkId, bytes: &[u8]) -> Result<Vec<ChunkRef>> {
+    let what = format!("chunk {id}");
+    FORMAT.check_header(bytes).map_err(|newer| FsError::unsupported(&what, newer))?;
     let entry = |entry: &[u8]| {
         let (hash, length) = entry.split_last_chunk()?;
         Some(ChunkRef { id: ChunkId::from_slice(hash)?, length: u32::from_le_bytes(*length) })
     };
-    bytes.chunks(ENTRY_BYTES).map(entry).collect()
+    let chunks: Option<_> = bytes.chunks(ENTRY_BYTES).map(entry).collect();
+    chunks.ok_or_else(|| FsError::corrupt(what, "it is no index"))
 }
 
 /// Returns how many chunks of content a list stands for.
@@ -59,8 +64,7 @@ impl Chunks {
 
     /// Returns what an index chunk lists.
     pub(crate) async fn read_index(&self, id: ChunkId) -> Result<Vec<ChunkRef>> {
-        decode(&self.get(id).await?)
-            .ok_or_else(|| FsError::corrupt(format!("chunk {id}"), "it is no index"))
+        decode(id, &self.get(id).await?)
     }
 }
 
@@ -74,7 +78,14 @@ mod tests {
         let chunks: Vec<_> = (0..120_000).map(|length| ChunkRef { id, length }).collect();
         let indexes = encode(&chunks);
         assert!(indexes.len() == 2 && indexes[0].len() <= CHUNK_BYTES);
-        assert!(indexes.iter().flat_map(|index| decode(index).unwrap()).eq(chunks));
-        assert_eq!(decode(&indexes[1][1..]), None);
+        assert!(indexes.iter().flat_map(|index| decode(id, index).unwrap()).eq(chunks));
+        assert!(matches!(decode(id, &indexes[1][1..]), Err(FsError::Corrupt { .. })));
+    }
+
+    #[test]
+    fn a_newer_version_is_refused_even_if_it_has_the_length_of_an_entry() {
+        let bytes = format!("{:ENTRY_BYTES$}", "rainstorm index 2\n");
+        let error = decode(ChunkId::of(&[]), bytes.as_bytes()).unwrap_err();
+        assert!(error.to_string().contains("version 2 of the format 'index'"), "{error}");
     }
 }

@@ -140,6 +140,18 @@ impl Chunks {
         Ok((held.len(), held.bytes(), space))
     }
 
+    /// Checks that this node can store chunks. The disk is touched only after a write has failed.
+    ///
+    /// # Errors
+    /// `Failed`, `Io`.
+    pub(crate) async fn check_writable(&self) -> Result<()> {
+        if self.store().has_failed() {
+            self.shelf().blocking(ChunkStore::probe).await
+        } else {
+            Ok(())
+        }
+    }
+
     /// Lists the chunks that are here, with their lengths.
     pub(crate) fn list(&self) -> Vec<(ChunkId, u32)> {
         let held = self.store().held();

@@ -31,10 +31,10 @@ pub(crate) fn epoch_to_wire(epoch: &Epoch) -> proto::Epoch {
     }
 }
 
-/// Reads an epoch, unless it is none.
+/// Reads an epoch, unless it is malformed or has a state that this release does not know.
 pub(crate) fn epoch(epoch: proto::Epoch) -> Option<Epoch> {
     let node = |node: proto::Node| {
-        let state = match node.state() {
+        let state = match proto::State::try_from(node.state).ok()? {
             proto::State::Active => State::Active,
             proto::State::Down => State::Down,
             proto::State::Leaving => State::Leaving,

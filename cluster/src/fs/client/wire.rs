@@ -121,7 +121,7 @@ pub(crate) fn status(error: &Error) -> Status {
             None => Code::OutOfRange,
         },
     };
-    let message = fs_error.map_or_else(|| error.to_string(), with_causes);
+    let message = fs_error.map_or_else(|| error.to_string(), FsError::with_cause);
     Status::new(code, message)
 }
 
@@ -214,17 +214,6 @@ pub(crate) fn pieces(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         (!bytes.is_empty()).then(|| bytes.split_to(bytes.len().min(PIECE_BYTES)))
     })
-}
-
-fn with_causes(error: &FsError) -> String {
-    let mut message = error.to_string();
-    let mut cause = std::error::Error::source(error);
-    while let Some(error) = cause {
-        message.push_str(": ");
-        message.push_str(&error.to_string());
-        cause = error.source();
-    }
-    message
 }
 
 #[cfg(test)]

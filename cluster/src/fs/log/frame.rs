@@ -64,16 +64,22 @@ impl Header {
     /// `Corrupt`, or `Version` where a newer program wrote it.
     pub(crate) fn decode(kind: FileKind, bytes: &[u8], file: &str) -> Result<Self> {
         let damaged = |reason| FsError::corrupt(file, reason);
-        let bytes = bytes.get(..HEADER_BYTES).ok_or_else(|| damaged("it has no header"))?;
-        if bytes[..8] != kind.magic() {
+        let newer = |found| FsError::Version { what: file.to_owned(), found };
+        let start = bytes.get(..10).ok_or_else(|| damaged("it has no header"))?;
+        if start[..8] != kind.magic() {
             return Err(damaged("its magic is wrong"));
         }
-        let version = u16::from_le_bytes([bytes[8], bytes[9]]);
+        // Before the checksum: a newer header may have another layout.
+        let version = u16::from_le_bytes([start[8], start[9]]);
+        if version > VERSION {
+            return Err(newer(version));
+        }
+        let bytes = bytes.get(..HEADER_BYTES).ok_or_else(|| damaged("it has no header"))?;
         if read_u32(bytes, 32) != crc32c::crc32c(&bytes[..32]) {
             return Err(damaged("its header's checksum is wrong"));
         }
-        if version > VERSION || bytes[10..12] != [0, 0] {
-            return Err(FsError::Version { what: file.to_owned(), found: version });
+        if bytes[10..12] != [0, 0] {
+            return Err(newer(version));
         }
         Ok(Self { kind, salt: read_u64(bytes, 16), sequence: read_u64(bytes, 24) })
     }
@@ -213,6 +219,7 @@ mod tests {
     fn a_newer_version_is_refused_by_name() {
         let mut bytes = file(&[]);
         bytes[8] = 9;
+        assert!(matches!(payloads(&bytes), Err(FsError::Version { found: 9, .. })));
         let crc = crc32c::crc32c(&bytes[..32]);
         bytes[32..36].copy_from_slice(&crc.to_le_bytes());
         assert!(matches!(payloads(&bytes), Err(FsError::Version { found: 9, .. })));

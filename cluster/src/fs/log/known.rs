@@ -6,6 +6,7 @@ use prost::Message as _;
 use rainstorm_proto::files as proto;
 use uuid::Uuid;
 
+use crate::format::Format;
 use crate::fs::chunks::wire::{epoch as epoch_from_wire, epoch_to_wire};
 use crate::fs::error::{FsError, Result};
 use crate::fs::records::recent::Answered;
@@ -14,6 +15,7 @@ use crate::raft::{Ballot, Entry, Group, Position, Saved, wire};
 
 /// The bytes of records with which a frame of a snapshot is full.
 const FRAME_BYTES: usize = 256 << 10;
+const FORMAT: Format = Format::new("Raft frame", 1);
 
 /// What is known at a place of the log.
 #[derive(Debug, Clone)]
@@ -102,10 +104,12 @@ impl Replay {
     /// Takes the next frame.
     ///
     /// # Errors
-    /// `Corrupt`.
+    /// `Corrupt`, or `Invalid` if a newer release wrote it.
     pub(crate) fn take(&mut self, frame: proto::Frame, file: &str) -> Result<()> {
         let damaged = |reason: &str| FsError::corrupt(file, reason);
-        let proto::Frame { mutations, total, ballot, entries, base, cluster_id } = frame;
+        let proto::Frame { mutations, total, ballot, entries, base, cluster_id, version } = frame;
+        let supported = FORMAT.check(version).and_then(|()| wire::check_entries(&entries));
+        supported.map_err(|newer| FsError::unsupported(file, newer))?;
         self.cluster_id = self.cluster_id.or(Uuid::from_slice(&cluster_id).ok());
         let Known { state, saved } = &mut self.known;
         self.total = total;
@@ -126,8 +130,9 @@ impl Replay {
             saved.base = base.at.unwrap_or_default().into();
             (state.now_ms, state.passed_ms) = (base.now_ms, base.passed_ms);
             if let Some(epoch) = base.epoch {
-                let epoch = epoch_from_wire(epoch).ok_or_else(|| damaged("an epoch is none"))?;
-                state.epoch = epoch.into();
+                let unknown =
+                    || FsError::unsupported(file, "its ring layout is of a newer release");
+                state.epoch = epoch_from_wire(epoch).ok_or_else(unknown)?.into();
             }
             (state.index, state.recent.forgotten) = (base.applied, base.forgotten);
             for request in base.requests {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use futures::future::BoxFuture;
@@ -101,6 +101,7 @@ pub(super) enum Asked {
         reply: Reply,
     },
     HandOver,
+    Fail(FsError),
     Stop,
 }
 
@@ -121,6 +122,7 @@ pub(crate) struct Replica {
     asked: Option<mpsc::Sender<Asked>>,
     thread: Option<JoinHandle<()>>,
     lead: watch::Receiver<Lead>,
+    failure: Arc<OnceLock<FsError>>,
 }
 
 impl Replica {
@@ -136,12 +138,12 @@ impl Replica {
         let (asked, queue) = mpsc::channel(QUEUE);
         let lead = config.lead.subscribe();
         let keeper = Keeper::open(config, references, runtime, asked.downgrade())?;
-        let table = Arc::clone(keeper.table());
+        let (table, failure) = (Arc::clone(keeper.table()), keeper.failure());
         let thread = std::thread::Builder::new()
             .name("sdfs-log".into())
             .spawn(move || keeper.run(queue))
             .map_err(FsError::io("start the log's thread"))?;
-        Ok((Self { asked: Some(asked), thread: Some(thread), lead }, table))
+        Ok((Self { asked: Some(asked), thread: Some(thread), lead, failure }, table))
     }
 
     /// Has a request done and returns once that is durable. `pins` keep its chunks until then.
@@ -169,11 +171,24 @@ impl Replica {
         self.lead.clone()
     }
 
+    /// Returns why the log takes no more writes until the node restarts, if that is so.
+    pub(crate) fn failure(&self) -> Option<&FsError> {
+        self.failure.get()
+    }
+
     /// Takes what another node says.
     pub(crate) async fn hear(&self, from: Uuid, message: Message) {
         if let Some(asked) = &self.asked {
             // Messages may get lost.
             let _ = asked.send(Asked::Message(from, message)).await;
+        }
+    }
+
+    /// Stops taking part in the log, because this release cannot read what the leader sends.
+    pub(crate) async fn fail(&self, error: FsError) {
+        if let Some(asked) = &self.asked {
+            // The thread has ended otherwise.
+            let _ = asked.send(Asked::Fail(error)).await;
         }
     }
 

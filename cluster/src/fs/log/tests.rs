@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::file::Log;
 use super::frame::HEADER_BYTES;
+use super::known::Replay;
 use super::replica::{Alone, Config, Replica};
 use super::snapshot::numbered;
 use super::stored::StoredLog;
@@ -21,6 +22,7 @@ use crate::fs::error::{FsError, Result};
 use crate::fs::records::command::{Condition, Operation, Request};
 use crate::fs::records::record::Record;
 use crate::fs::records::table::Table;
+use crate::raft::{Content, Entry, Group, Position};
 
 /// Records as they were asked for, once each.
 fn put(path: &str, content: &'static str) -> Request {
@@ -199,4 +201,37 @@ async fn a_directory_of_the_version_before_is_taken_over() {
         assert_eq!(contents.len(), 2 + number);
         submit(&replica, put(&format!("new-{number}"), "content")).await;
     }
+}
+
+#[test]
+fn frames_entries_and_ring_layouts_of_a_newer_release_are_not_damage() {
+    use rainstorm_proto::{chunks, log};
+    let node = chunks::Node { node: vec![1; 16].into(), state: 9, ..Default::default() };
+    let epoch = Some(chunks::Epoch { nodes: vec![node], ..Default::default() });
+    let base =
+        Some(proto::Base { group: Some(log::Group::default()), epoch, ..Default::default() });
+    let entries = vec![log::Entry { version: 2, ..Default::default() }];
+    for (frame, told) in [
+        (proto::Frame { version: 2, ..Default::default() }, "version 2 of the format 'Raft frame'"),
+        (proto::Frame { entries, ..Default::default() }, "version 2 of the format 'Raft entry'"),
+        (proto::Frame { base, ..Default::default() }, "ring layout is of a newer release"),
+    ] {
+        let error = Replay::new(Group::default()).take(frame, "log").unwrap_err();
+        assert!(matches!(&error, FsError::Invalid(text) if text.contains(told)), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_master_does_not_start_with_a_command_that_it_does_not_know() {
+    let directory = tempfile::tempdir().unwrap();
+    written(directory.path()).await;
+    let files =
+        crate::fs::Config::new(directory.path().into(), Uuid::from_u128(1), Arc::new(SystemClock));
+    let mut stored = StoredLog::open_or_found(&files).unwrap();
+    let at = Position { index: stored.last().index + 1, ..stored.last() };
+    let command = proto::Command { version: 2, ..Default::default() }.encode_to_vec();
+    stored.journal.save(None, &[Entry { at, content: Content::Command(command.into()) }]).unwrap();
+    drop(stored);
+    let error = open(directory.path()).unwrap_err().to_string();
+    assert!(error.contains("version 2 of the format 'Raft command'"), "{error}");
 }

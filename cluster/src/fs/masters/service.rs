@@ -30,6 +30,13 @@ impl Masters for MastersServer {
     ) -> Result<Response<proto::FollowReply>, Status> {
         let mut messages = request.into_inner();
         while let Some(message) = messages.message().await? {
+            if let Some(proto::log_message::Kind::Append(append)) = &message.kind
+                && let Err(newer) = wire::check_entries(&append.entries)
+            {
+                let error = FsError::unsupported("an entry from the leader", newer);
+                self.0.replica().fail(error.clone()).await;
+                return Err(fs_status(error));
+            }
             let space = message.space;
             let (from, message) = wire::message_from_wire(message)
                 .ok_or_else(|| Status::invalid_argument("a message that is none"))?;

@@ -8,10 +8,20 @@ use rainstorm_proto::files as proto;
 use uuid::Uuid;
 
 use super::record::{ChunkList, Record};
+use crate::format::Format;
 use crate::fs::chunks::wire::{self, epoch_to_wire};
 use crate::fs::error::{FsError, Result};
 use crate::raft::Index;
 use crate::ring::epoch::Epoch;
+
+const FORMAT: Format = Format::new("Raft command", 1);
+
+/// The only field of an encoded command that every version has.
+#[derive(prost::Message)]
+struct Versioned {
+    #[prost(uint32, tag = "15")]
+    version: u32,
+}
 
 /// What must hold of a path before it is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,21 +92,32 @@ impl Command {
     /// Returns it as it stands in the log.
     pub(crate) fn encode(&self) -> Bytes {
         let operations = self.requests.iter().map(to_proto).collect();
-        proto::Command { now_ms: self.now_ms, operations }.encode_to_vec().into()
+        let command = proto::Command { now_ms: self.now_ms, operations, ..Default::default() };
+        command.encode_to_vec().into()
     }
 
     /// Reads it from the log.
     ///
     /// # Errors
-    /// `Corrupt`.
+    /// `Corrupt`, or `Invalid` if a newer release wrote it.
     pub(crate) fn decode(bytes: Bytes) -> Result<Self> {
-        let damaged = |reason: String| FsError::corrupt("an entry of the log", reason);
-        let proto::Command { now_ms, operations } =
-            proto::Command::decode(bytes).map_err(|error| damaged(error.to_string()))?;
-        let requests = operations.into_iter().map(|operation| {
-            let request = from_proto(operation)?;
-            request.ok_or_else(|| damaged("it asks for something unknown".to_owned()))
-        });
+        const WHAT: &str = "an entry of the log";
+        let damaged = |error: prost::DecodeError| FsError::corrupt(WHAT, error.to_string());
+        let unknown = || {
+            let reason = "it has an operation or a field that this release does not know; use a \
+                          newer release";
+            FsError::unsupported(WHAT, reason)
+        };
+        let Versioned { version } = Versioned::decode(&bytes[..]).map_err(damaged)?;
+        FORMAT.check(version).map_err(|newer| FsError::unsupported(WHAT, newer))?;
+        let length = bytes.len();
+        let command = proto::Command::decode(bytes).map_err(damaged)?;
+        // Decoding drops unknown fields. Without them this master would apply another command than the leader.
+        if command.encoded_len() != length {
+            return Err(unknown());
+        }
+        let proto::Command { now_ms, operations, .. } = command;
+        let requests = operations.into_iter().map(|it| from_proto(it)?.ok_or_else(unknown));
         Ok(Self { now_ms, requests: requests.collect::<Result<_>>()? })
     }
 }
@@ -208,5 +229,20 @@ mod tests {
         let command = Command { now_ms: -7, requests };
         assert_eq!(Command::decode(command.encode()).unwrap(), command);
         assert!(Command::decode(Bytes::from_static(b"\x12\x00")).is_err());
+    }
+
+    #[test]
+    fn a_command_of_a_newer_release_is_refused_by_name() {
+        let request = Request::new(Operation::Delete { path: "p".into() });
+        let known = Command { now_ms: 1, requests: vec![request] }.encode();
+        for (added, told) in [
+            // Version 2, in which field 1 is a string.
+            (&b"\x78\x02\x0a\x01x"[..], "version 2 of the format 'Raft command'"),
+            // Field 14.
+            (b"\x70\x01", "a field that this release does not know"),
+        ] {
+            let error = Command::decode([&known[..], added].concat().into()).unwrap_err();
+            assert!(matches!(&error, FsError::Invalid(text) if text.contains(told)), "{error}");
+        }
     }
 }

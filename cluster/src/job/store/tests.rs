@@ -260,3 +260,12 @@ async fn a_leader_that_wakes_claims_nothing_that_the_next_one_has_deployed() {
     claim(&open_beside(&store, "b"), 1, None).await.expect_err("its term is over");
     checkpoint(&store, &current, 1).await.expect("the job goes on");
 }
+
+#[tokio::test]
+async fn a_write_is_not_mistaken_for_that_of_another_store_of_the_same_process() {
+    let store = open(&Arc::default(), "master");
+    let (held, _) = claim(&store, 1, None).await.unwrap();
+    let [first, second] = [(); 2].map(|()| open_beside(&store, "master"));
+    first.replace(Some(&held), held.head.clone()).await.unwrap();
+    second.replace(Some(&held), held.head.clone()).await.expect_err("the head has changed");
+}

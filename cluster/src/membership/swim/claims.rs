@@ -7,7 +7,7 @@ use rainstorm_engine::time::Instant;
 use rand::RngExt as _;
 use uuid::Uuid;
 
-use super::super::{Event, Member};
+use super::super::{Event, Member, release};
 use super::inquiry::Purpose;
 use super::packet::{Claim, Incarnation, Update};
 use super::roster::Peer;
@@ -95,7 +95,7 @@ impl Swim {
         if known.is_some_and(|peer| peer.incarnation >= update.incarnation) {
             return;
         }
-        if member.version != self.own.version {
+        if release::check(&member.version, &self.own.version).is_err() {
             self.keep_out(now, &member, &update, effects);
             return;
         }
@@ -128,7 +128,7 @@ impl Swim {
         self.spread(now, update);
     }
 
-    /// Gives a node up that has been started anew as another version, which nobody here understands. Others find
+    /// Gives a node up that has been started anew with an incompatible version. Others find
     /// out for themselves: said of its new start, this would only be denied.
     fn keep_out(
         &mut self,

@@ -64,7 +64,7 @@ pub enum Effect {
     Exchange(Arc<str>),
     /// Tell those who want to know.
     Tell(Event),
-    /// Say that a node is not taken in, which is of another version.
+    /// Say that a node is not taken in, because its version is incompatible.
     KeepOut(Arc<Member>),
     /// Another process has this node's data directory, or its name, and the better claim to it: stop.
     Stop(String),

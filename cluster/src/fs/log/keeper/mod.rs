@@ -5,7 +5,7 @@ mod snapshots;
 mod voters;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rainstorm_engine::time::{ClockRef, Instant};
@@ -78,7 +78,7 @@ pub(super) struct Keeper {
     applied: Index,
     lead: watch::Sender<Lead>,
     /// Why no more is written.
-    failed: Option<FsError>,
+    failed: Arc<OnceLock<FsError>>,
 }
 
 impl Keeper {
@@ -110,21 +110,27 @@ impl Keeper {
             is_refusing: false,
             proposed: Proposals::default(),
             reads: BTreeMap::new(),
-            read: 0,
+            // The leader's answer to an earlier process must not match a read of this one.
+            read: seed >> 1,
             known: Vec::new(),
             applied,
             lead,
-            failed: None,
+            failed: Arc::default(),
         };
         keeper.work();
-        match keeper.failed {
-            Some(error) => Err(error),
+        match keeper.failed.get() {
+            Some(error) => Err(error.clone()),
             None => Ok(keeper),
         }
     }
 
     pub(super) fn table(&self) -> &Arc<Table> {
         &self.table
+    }
+
+    /// Returns the cell that is set when the log stops taking writes.
+    pub(super) fn failure(&self) -> Arc<OnceLock<FsError>> {
+        Arc::clone(&self.failed)
     }
 
     pub(super) fn run(mut self, mut queue: mpsc::Receiver<Asked>) {
@@ -159,7 +165,7 @@ impl Keeper {
     fn next(&self, queue: &mut mpsc::Receiver<Asked>) -> Next {
         let asked = |asked: Option<Asked>| asked.map_or(Next::Closed, Next::Asked);
         let due = self.raft.next_timeout();
-        if due == Instant::MAX || self.failed.is_some() {
+        if due == Instant::MAX || self.failed.get().is_some() {
             return asked(queue.blocking_recv());
         }
         self.timers.block_on(async {
@@ -198,11 +204,13 @@ impl Keeper {
             Asked::Add { node, present, reply } => answer(vec![reply], &self.add(node, present)),
             Asked::Remove { node, reply } => answer(vec![reply], &self.remove(node)),
             Asked::HandOver => self.raft.hand_over(),
+            Asked::Fail(error) if self.failed.get().is_none() => self.give_up(&error),
+            Asked::Fail(_) => {}
         }
     }
 
     fn hear(&mut self, from: Uuid, message: Message) {
-        if self.failed.is_some() {
+        if self.failed.get().is_some() {
             return;
         }
         if supersedes(message.term, self.raft.ballot().term) {
@@ -225,7 +233,7 @@ impl Keeper {
                 all_pins.extend(pins);
                 replies.push(reply);
             }
-            let refused = match &self.failed {
+            let refused = match self.failed.get() {
                 Some(error) => error.clone(),
                 None => match self.raft.propose(vec![command.encode()]) {
                     Some(at) => {
@@ -243,7 +251,7 @@ impl Keeper {
 
     /// Finds out up to where the table has to be for reads that begin now.
     fn read(&mut self, replies: Vec<Reply>) {
-        if let Some(error) = &self.failed {
+        if let Some(error) = self.failed.get() {
             answer(replies, &Err(error.clone()));
         } else if !replies.is_empty() {
             self.ask_leader(self.clock.instant(), replies);
@@ -259,7 +267,7 @@ impl Keeper {
 
     /// Does all that there is to do.
     fn work(&mut self) {
-        while self.failed.is_none() {
+        while self.failed.get().is_none() {
             let work = self.raft.take_work();
             if work.is_empty() {
                 break;
@@ -330,6 +338,10 @@ impl Keeper {
 
     /// Does what an entry says.
     fn apply(&mut self, entry: Entry) {
+        // Applying the entries after an unknown command would skip that command.
+        if self.failed.get().is_some() {
+            return;
+        }
         let Entry { at, content } = entry;
         let proposed = self.proposed.take(at);
         if let Content::Command(bytes) = content {
@@ -383,7 +395,7 @@ impl Keeper {
         let (leads, term) = (self.raft.leads(), self.raft.ballot().term);
         let Group { voters, learners } = self.raft.group();
         self.lead.send_if_modified(|lead| {
-            let own_term = (leads && self.failed.is_none()).then_some(term);
+            let own_term = (leads && self.failed.get().is_none()).then_some(term);
             let leader = self.raft.leader();
             let is_same = (lead.leader, lead.own_term) == (leader, own_term)
                 && (&lead.voters, &lead.learners) == (voters, learners);
@@ -398,11 +410,11 @@ impl Keeper {
     /// Writes no more and says nothing more to others, as what the disk has is not known.
     fn give_up(&mut self, error: &FsError) {
         tracing::error!(error = %error, "file store takes no more writes");
-        let error = FsError::Failed { reason: error.to_string() };
+        let error = FsError::Failed { reason: error.with_cause() };
         self.proposed.refuse_from(0, &error);
         let asked = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
         let known = self.known.drain(..).flat_map(|(_, replies)| replies);
         answer(asked.chain(known).collect(), &Err(error.clone()));
-        self.failed = Some(error);
+        self.failed.get_or_init(|| error);
     }
 }

@@ -41,7 +41,7 @@ impl Keeper {
     /// Takes what another node knows in the place of all up to there.
     pub(super) fn restore(&mut self, known: Known) {
         let Known { state, saved } = known;
-        if saved.base.index <= self.applied || self.failed.is_some() {
+        if saved.base.index <= self.applied || self.failed.get().is_some() {
             return;
         }
         self.raft.restore(saved.base, saved.group);
@@ -58,7 +58,7 @@ impl Keeper {
         self.journal.tidy();
         let kept_bytes = if self.raft.is_alone() { 0 } else { KEPT_BYTES };
         self.raft.forget_all_but(kept_bytes);
-        if self.failed.is_none()
+        if self.failed.get().is_none()
             && (self.journal.is_long() || self.journal.wastes_room(|| self.table.snapshot_bytes()))
             && let Some(known) = self.know()
             && let Err(error) = self.journal.shorten(known)

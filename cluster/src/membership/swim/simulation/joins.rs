@@ -32,21 +32,35 @@ fn a_thousand_nodes_that_join_in_one_second_know_each_other_soon() {
 }
 
 #[test]
-fn a_node_that_comes_back_as_another_version_is_kept_out() {
+fn a_node_that_comes_back_with_an_incompatible_version_is_kept_out() {
     let mut world = World::settled(3, 5, network(0.0));
     world.run(Duration::from_secs(1));
-    world.version = "0.2.0".into();
+    world.version = "0.4.0".into();
     world.start(0, 2);
     world.run(Duration::from_secs(20));
     for process in &world.processes[1..] {
         let known = process.swim.others().find(|known| known.member.id == name_of(0));
         let known = known.expect("it is remembered");
-        assert_eq!((known.claim, &*known.member.version), (Claim::Dead, "0.2.0"));
+        assert_eq!((known.claim, &*known.member.version), (Claim::Dead, "0.4.0"));
     }
     assert_eq!(world.processes[0].swim.others().count(), 0, "it takes none of them in either");
-    world.version = "0.1.0".into();
+    world.version = "0.2.0".into();
     world.start(0, 3);
     world.exchange(0, 1).expect("it is taken in");
     world.run(Duration::from_secs(5));
     assert!(world.is_whole());
+}
+
+#[test]
+fn a_rolling_upgrade_keeps_the_cluster_whole() {
+    let mut world = World::settled(3, 5, network(0.0));
+    for (boot, version) in [(2, "0.3.0"), (3, "0.4.0")] {
+        world.version = version.into();
+        for node in 0..5 {
+            world.start(node, boot);
+            world.exchange(node, (node + 1) % 5).expect("it is admitted");
+            world.run(Duration::from_secs(5));
+            assert!(world.is_whole(), "after node {node} went to {version}");
+        }
+    }
 }

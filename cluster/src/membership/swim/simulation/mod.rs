@@ -4,6 +4,7 @@ mod compared;
 mod faults;
 mod figures;
 mod joins;
+mod restarts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,7 +91,7 @@ impl World {
             random: StdRng::seed_from_u64(seed),
             told: Vec::new(),
             packets: 0,
-            version: "0.1.0".into(),
+            version: "0.2.0".into(),
         }
     }
 
