@@ -54,7 +54,7 @@ struct Versioned {
 
 /// Refuses stored states that a newer release wrote.
 async fn check_version(store: &dyn ObjectStore) -> Result<(), NewerFormat> {
-    match json::read::<Versioned>(store, &path()).await {
+    match json::read::<Versioned>(store, &path(), u16::MAX).await {
         Ok(Some((Versioned { format }, _))) => FORMAT.check(format),
         _ => Ok(()),
     }
@@ -73,7 +73,7 @@ impl AdminStates {
     async fn read(store: &Arc<dyn ObjectStore>) -> Result<Option<Self>> {
         let error = match check_version(&**store).await {
             Err(newer) => newer.to_string(),
-            Ok(()) => match json::read::<Self>(&**store, &path(), FORMAT).await {
+            Ok(()) => match json::read::<Self>(&**store, &path(), u16::MAX).await {
                 Ok(states) => return Ok(states.map(|(states, _)| states)),
                 Err(error) if store.head(&path()).await.is_err() => return Err(error),
                 Err(error) => error.to_string(),

@@ -16,6 +16,7 @@ use datafusion::physical_expr::expressions::{
 use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr};
 
 use super::words::terse;
+use crate::function::STAGED;
 
 /// Writes an expression over the concatenated columns of `inputs`, which are referred to by name.
 pub(super) fn expression(expr: &PhysicalExprRef, inputs: &[SchemaRef]) -> String {
@@ -42,7 +43,12 @@ fn write_expression(expr: &PhysicalExprRef, inputs: &[SchemaRef], text: &mut Str
     }
     text.push_str(&operation(expr));
     text.push('(');
-    for child in expr.children() {
+    let mut children = expr.children();
+    if expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.name() == STAGED) {
+        // Its steps are DataFusion's messages. The description before them has a hash of the SQL.
+        children.remove(1);
+    }
+    for child in children {
         write_expression(child, inputs, text);
         text.push(',');
     }
