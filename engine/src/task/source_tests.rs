@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use arrow::array::{TimestampMicrosecondArray, TimestampMillisecondArray};
+use arrow::array::{Array, TimestampMicrosecondArray, TimestampMillisecondArray};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use async_trait::async_trait;
 use datafusion::physical_expr::expressions::col;
