@@ -18,8 +18,9 @@ use tracing::Instrument as _;
 
 use crate::Error;
 
-/// Plans are walked recursively. Only the used part of a stack takes memory.
-const STACK_BYTES: usize = 256 << 20;
+/// Plans are walked recursively. Only the used part of a stack takes memory, but all of it counts
+/// towards `ulimit -d`, also for each blocking thread.
+const STACK_BYTES: usize = 64 << 20;
 /// Result batches that wait for the reader.
 const QUEUED_BATCHES: usize = 1;
 
