@@ -91,10 +91,14 @@ async fn a_batch_query_blocks_nothing_and_ends_with_its_client_or_by_cancel() {
 #[tokio::test]
 async fn a_batch_insert_stops_computing_when_it_is_cancelled() {
     let cluster = Cluster::start(&[]).await;
-    let _client = cluster.start_script("insert", &format!("INSERT INTO hole {JOIN}"));
-    cluster.await_threads(&cluster.worker, "query", true).await;
-    assert_eq!(cluster.run(&["cancel", "insert"]).await.code, Some(0));
-    cluster.await_threads(&cluster.worker, "query", false).await;
+    // BIT_OR has no inverse, so each frame is aggregated from its start.
+    let frames = "SELECT bit_or(x) OVER (ORDER BY x ROWS 200000 PRECEDING) FROM n";
+    for (name, query) in [("join", JOIN), ("frames", frames)] {
+        let _client = cluster.start_script(name, &format!("INSERT INTO hole {query}"));
+        cluster.await_threads(&cluster.worker, "query", true).await;
+        assert_eq!(cluster.run(&["cancel", name]).await.code, Some(0));
+        cluster.await_threads(&cluster.worker, "query", false).await;
+    }
 }
 
 #[tokio::test]

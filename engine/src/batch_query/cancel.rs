@@ -4,6 +4,7 @@
 //! does. So a cancelled query fails at its next check: after each batch of each operator, and each
 //! time a join evaluates its filter, since a join can probe for minutes without emitting a batch.
 
+use std::cell::OnceCell;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -25,6 +26,24 @@ use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
+
+thread_local! {
+    /// The token of the query that owns this thread.
+    static OWNER: OnceCell<CancellationToken> = const { OnceCell::new() };
+}
+
+/// Makes [`check_cancelled`] read this token for the rest of the current thread's life.
+pub(super) fn own_thread(cancelled: &CancellationToken) {
+    OWNER.with(|owner| {
+        owner.get_or_init(|| cancelled.clone());
+    });
+}
+
+/// Fails on a thread of a cancelled batch query. It is for functions with long loops, which DataFusion
+/// calls without any context.
+pub(crate) fn check_cancelled() -> Result<()> {
+    OWNER.with(|owner| owner.get().map_or(Ok(()), check))
+}
 
 /// Adds a check after each batch of `rows`.
 pub(super) fn checked_rows(

@@ -44,6 +44,7 @@ use datafusion::prelude::{SessionConfig, SessionContext};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::cancel::check_cancelled;
 use self::memory::BudgetPool;
 use self::order::shows_order;
 pub use self::source::source_of;

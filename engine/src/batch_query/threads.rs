@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
+use super::cancel::own_thread;
 use crate::Error;
 
 /// Plans are walked recursively. Only the used part of a stack takes memory, but all of it counts
@@ -35,15 +36,18 @@ impl QueryThreads {
     /// Starts one thread per partition, and at most one per core.
     pub(super) fn start(partitions: usize) -> Result<Self> {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+        let cancelled = CancellationToken::new();
+        let owner = cancelled.clone();
         let runtime = Builder::new_multi_thread()
             .worker_threads(partitions.clamp(1, cores))
             .thread_name("query")
             .thread_stack_size(STACK_BYTES)
+            .on_thread_start(move || own_thread(&owner))
             .enable_all()
             .build()
             .map_err(|error| external(Error::io("start the threads of a query", error)))?;
         let handle = runtime.handle().clone();
-        Ok(Self { runtime: Some(runtime), handle, cancelled: CancellationToken::new() })
+        Ok(Self { runtime: Some(runtime), handle, cancelled })
     }
 
     /// Returns the token that is cancelled when these threads are dropped.
