@@ -83,7 +83,7 @@ async fn a_node_is_unhealthy_while_it_cannot_store_chunks() {
 #[tokio::test]
 async fn system_tables_answer_right_after_a_node_has_died() {
     let mut quorum = Quorum::new();
-    quorum.grow(&["a", "w"]).await;
+    quorum.grow(&["a", "w", "w2"]).await;
     let archived =
         "SELECT COUNT(*) > 0 AS found FROM rainstorm.files WHERE path LIKE '%logs/%/w/%'";
     eventually("the log is in SDFS", async || {
@@ -96,9 +96,9 @@ async fn system_tables_answer_right_after_a_node_has_died() {
     for (query, rows) in [
         (
             "SELECT node FROM rainstorm.logs WHERE message = 'node starts' ORDER BY 1",
-            "node\na\nw\n",
+            "node\na\nw\nw2\n",
         ),
-        ("SELECT DISTINCT node FROM rainstorm.metrics", "node\na\n"),
+        ("SELECT DISTINCT node FROM rainstorm.metrics ORDER BY 1", "node\na\nw2\n"),
     ] {
         let ran = sql(&quorum, query).await;
         assert_eq!(ran.stdout, rows, "{}", ran.stderr);
