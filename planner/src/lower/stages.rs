@@ -109,7 +109,8 @@ fn join_projections(nodes: &mut [FlowNode]) -> Result<()> {
         let FlowKind::Operator(OperatorSpec::Project(outer)) = &nodes[index].kind else { continue };
         let FlowId(below) = nodes[index].ports[0].from[0];
         let FlowKind::Operator(OperatorSpec::Project(inner)) = &nodes[below].kind else { continue };
-        if readers[below] != 1 || repeats_work(outer, inner) {
+        let is_deep = depth(outer) + depth(inner) > JOINED_DEPTH_MAX;
+        if readers[below] != 1 || is_deep || repeats_work(outer, inner) {
             continue;
         }
         let joined = outer.iter().map(|expr| over_input(expr, inner)).collect::<Result<_>>()?;
@@ -121,6 +122,15 @@ fn join_projections(nodes: &mut [FlowNode]) -> Result<()> {
 }
 
 type Exprs = [Arc<dyn PhysicalExpr>];
+
+/// Joined projections are at most this deep, so that workers can decode their expressions.
+const JOINED_DEPTH_MAX: usize = 30;
+
+/// Returns the most operations on one path through expressions.
+fn depth<'a>(exprs: impl IntoIterator<Item = &'a Arc<dyn PhysicalExpr>>) -> usize {
+    let operands = exprs.into_iter().map(|expr| expr.children());
+    operands.filter(|it| !it.is_empty()).map(|it| 1 + depth(it)).max().unwrap_or_default()
+}
 
 fn repeats_work(outer: &Exprs, inner: &Exprs) -> bool {
     let mut uses = vec![0_usize; inner.len()];
