@@ -25,6 +25,7 @@ use datafusion::physical_plan::windows::create_udwf_window_expr;
 
 use super::moment::months_later;
 use super::{aggregate_name, interval_length, sliding};
+use crate::batch_query::check_cancelled;
 use crate::time::{DAY_MS, nanos_of_unit};
 
 /// A call with all that it says of its frames. As a function it takes the arguments of the call, then the condition of
@@ -227,6 +228,7 @@ fn aggregated(
     };
     let (mut accumulator, mut held) = (fresh()?, 0..0);
     let of_frame = |frame: &Range<usize>| {
+        check_cancelled()?;
         if frame.is_empty() {
             return aggregate.default_value(aggregate.field().data_type());
         }
