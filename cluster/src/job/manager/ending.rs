@@ -5,6 +5,9 @@ use rainstorm_engine::{Attempt, ErrorKind};
 
 use super::{Effect, Failure, JobManager, JobState, Member, PlannedGraph, Prepared, Storing};
 
+/// How often a job without checkpoints is deployed before it fails.
+const DEPLOYMENTS_MAX: u32 = 5;
+
 impl JobManager {
     pub(super) fn finish(&mut self, effects: &mut Vec<Effect>) {
         for worker in self.members.keys() {
@@ -19,12 +22,20 @@ impl JobManager {
         match self.state {
             // The first failure explains the others, and being stopped explains what follows from it.
             JobState::Restarting | JobState::Cancelling => self.settle(effects),
-            _ if self.config.durable && self.start.is_some() => {
+            _ if (self.config.durable || self.may_redeploy(&failure)) && self.start.is_some() => {
                 self.stop_tasks(now, effects);
                 self.pause(now, failure, effects);
             }
             _ => self.end(now, failure, effects),
         }
+    }
+
+    /// Tells whether a job without checkpoints may be deployed again. It may have been placed on a worker whose
+    /// death was not known yet, and before its tasks start no row has reached its client.
+    fn may_redeploy(&self, failure: &Failure) -> bool {
+        self.state == JobState::Scheduling
+            && failure.kind == ErrorKind::Unavailable
+            && self.attempt.0 < DEPLOYMENTS_MAX
     }
 
     /// Begins another attempt at once, from the checkpoint that has just been taken.
@@ -91,7 +102,8 @@ impl JobManager {
 
     /// Begins another attempt, once it is known whether `head` names the last checkpoint.
     pub(super) fn restart(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        self.deadline = None;
+        // A client does not wait indefinitely for a worker.
+        self.deadline = (!self.config.durable).then(|| now + self.config.scheduling_timeout);
         self.checkpoint = self.unsettled.take();
         if let Some(pending) = &self.checkpoint
             && let Some(manifest) = &pending.manifest
