@@ -73,9 +73,13 @@ impl JsonDecoder {
         self.is_oversized |= self.lines.len() - begin + added > JSON_LINE_BYTES_MAX;
         if self.is_oversized {
             self.lines.truncate(begin);
-        } else {
-            self.lines.extend_from_slice(text);
+            return;
         }
+        if self.lines.len() - begin > JSON_LINE_BYTES_MAX / 8 {
+            // Doubling the buffer would take twice the limit, and copy it several times.
+            self.lines.reserve_exact(begin + JSON_LINE_BYTES_MAX + 1 - self.lines.len());
+        }
+        self.lines.extend_from_slice(text);
     }
 
     /// Ends the line that is being read; a blank one is no row.
@@ -571,7 +575,7 @@ mod tests {
             assert_eq!(decoder.push(&block), block.len());
             assert_eq!(decoder.oversized().map(|it| it.line), (blocks > 8).then_some(2));
         }
-        assert!(decoder.memory_bytes() < 3 * JSON_LINE_BYTES_MAX);
+        assert!(decoder.memory_bytes() < JSON_LINE_BYTES_MAX + 1024);
         let (rows, malformed) = decode_all(decoder, b"\n{\"a\":3}\n", 100);
         assert_eq!(rows, ["1", "3"]);
         assert_eq!(malformed, [format!("2: {}", Excess::JsonBytes)]);
