@@ -27,7 +27,7 @@ fn plan(planner: &Planner, session: &mut Session, text: &str, mode: &str) -> Vec
 }
 
 /// Writes the ids of all sources, stateful operators and sinks in ascending order.
-fn written(graphs: &[JobGraph], ids_of: fn(&[Node<'_>]) -> Vec<OperatorId>) -> String {
+fn written(graphs: &[JobGraph], ids_of: impl Fn(&[Node<'_>]) -> Vec<OperatorId>) -> String {
     let mut ids = Vec::new();
     for nodes in graphs.iter().map(JobGraph::dataflow) {
         let all = nodes.iter().zip(ids_of(&nodes));
@@ -56,7 +56,9 @@ fn check_all() {
                 let mode = if label == "0.1.0" { "streaming" } else { "automatic" };
                 planned = std::mem::take(&mut sql);
                 graphs = plan(&planner, &mut session, &planned, mode);
-                written(&graphs, release_0_1_0::ids)
+                let id = |id| OperatorId(u64::from_str_radix(id, 16).expect("an id"));
+                let stored = pinned.split_whitespace().map(id).collect();
+                written(&graphs, |nodes| release_0_1_0::ids(nodes, &stored))
             }
             "0.2.0" => {
                 let assigned = written(&graphs, |nodes| nodes.iter().map(Node::id).collect());

@@ -35,8 +35,9 @@ pub(crate) async fn read<T: DeserializeOwned>(
         what: path.to_string(),
         reason: format!("it is not what was written there: {error}"),
     };
-    let Versioned { format } = serde_json::from_slice(&bytes).map_err(malformed)?;
-    check_format(path, format, newest)?;
+    if let Ok(Versioned { format }) = serde_json::from_slice(&bytes) {
+        check_format(path, format, newest)?;
+    }
     Ok(Some((serde_json::from_slice(&bytes).map_err(malformed)?, version)))
 }
 

@@ -33,11 +33,11 @@ pub(super) fn stored_ids(
     manifest: &Manifest,
 ) -> BTreeMap<OperatorId, OperatorId> {
     let nodes = graph.dataflow();
+    let stored: BTreeSet<_> = outline(manifest).0.iter().map(|part| part.id.0).collect();
     let ids = if manifest.format == SINGLE_NODE_FORMAT {
-        let stored: BTreeSet<_> = outline(manifest).0.iter().map(|part| part.id.0).collect();
         single_node::ids(&nodes, &stored)
     } else {
-        release_0_1_0::ids(&nodes)
+        release_0_1_0::ids(&nodes, &stored)
     };
     let pairs = nodes.iter().zip(ids).filter(|(node, _)| node.is_checkpointed());
     pairs.map(|(node, id)| (node.id(), id)).collect()

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::compute::SortOptions;
-use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::logical_expr::AggregateUDF;
 use datafusion::physical_expr::expressions::CaseExpr;
 use datafusion::physical_expr::{PhysicalExprRef, PhysicalSortExpr};
@@ -12,7 +12,7 @@ use datafusion::physical_expr::{PhysicalExprRef, PhysicalSortExpr};
 use super::canonical;
 use super::fields::fields;
 use super::words::{list, names, terse};
-use crate::function::aggregate_name;
+use crate::function::{WIDE_SUM, aggregate_name};
 use crate::wording::expression_sql;
 
 /// One aggregate of a grouped operator.
@@ -63,15 +63,18 @@ impl AggregateCall {
             let SortOptions { descending, nulls_first } = sort.options;
             format!("{} {descending} {nulls_first}", canonical::expression(&sort.expr, inputs))
         }));
-        // The result's type matters, its name does not.
+        // The result's type matters, its name does not. A wide sum under HAVING has the state of a plain one.
+        let (function, result) = match self.function.name() {
+            WIDE_SUM => ("sum", &DataType::Int64),
+            function => (function, self.output.data_type()),
+        };
         format!(
-            "{}({}) distinct={} order=[{order}] filter=[{}] nulls={} -> {}",
-            self.function.name(),
+            "{function}({}) distinct={} order=[{order}] filter=[{}] nulls={} -> {}",
             canonical::expressions(&self.args, inputs),
             self.distinct,
             canonical::optional(self.filter.as_ref(), inputs),
             !self.ignore_nulls,
-            canonical::data_type(self.output.data_type()),
+            canonical::data_type(result),
         )
     }
 }

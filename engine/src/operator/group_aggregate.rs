@@ -218,7 +218,9 @@ impl GroupAggregate {
         for id in &self.ids {
             let index = *id as usize;
             self.groups.rows[index] += 1;
-            if !std::mem::replace(&mut self.groups.emitted[index], true) {
+            // A restored key that was held back is dirty, and the next flush emits it.
+            if !self.groups.emitted[index] && !self.groups.is_dirty(*id) {
+                self.groups.emitted[index] = true;
                 new.push(*id);
             }
         }
@@ -311,7 +313,8 @@ impl GroupAggregate {
             self.groups.rows[*id as usize] = counts.value(row);
             self.groups.emitted[*id as usize] = emitted.value(row);
         }
-        if !self.emits {
+        // The single-node release held new keys back until the input had ended.
+        if !self.emits || self.emit == Emit::First {
             let unemitted = |id: &u32| !self.groups.emitted[*id as usize];
             let unemitted = self.ids.iter().copied().filter(unemitted).collect::<Vec<_>>();
             self.groups.touch(&unemitted);

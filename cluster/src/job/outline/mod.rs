@@ -5,6 +5,8 @@ mod matching;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::{
     ChangelogMode, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec, SinkTarget, Term,
@@ -86,7 +88,8 @@ impl Outline {
     /// Describes a graph.
     pub(crate) fn of(graph: &JobGraph) -> Self {
         let nodes = graph.dataflow();
-        let ids = structural_ids(&nodes).into_iter().zip(release_0_1_0::ids(&nodes));
+        let ids =
+            structural_ids(&nodes).into_iter().zip(release_0_1_0::ids(&nodes, &BTreeSet::new()));
         let described = nodes.iter().zip(ids).zip(lineages(&nodes));
         let parts = described.filter(|((node, _), _)| node.is_checkpointed());
         let part = |((node, (structure, by_names)), ports): ((&Node<'_>, _), Vec<Vec<Lineage>>)| {

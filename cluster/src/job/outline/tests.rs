@@ -72,7 +72,8 @@ fn changes_that_affect_only_future_rows_are_allowed() {
     for (query, before, after) in [
         ("updated SELECT k, SUM(v) FROM t WHERE ? GROUP BY k", "w > 1", "w > 2"),
         ("updated SELECT k, SUM(v) * 2 AS ? FROM t GROUP BY k HAVING SUM(v) > 1", "a", "b"),
-        ("updated SELECT k, SUM(x) FROM (SELECT k, ? AS x FROM t) GROUP BY k", "v * 2", "v * 3"),
+        ("appended SELECT k, x FROM t JOIN (SELECT k, v * ? AS x FROM u) s USING (k)", "2", "3"),
+        (&format!("appended SELECT k, SUM(v) {TUMBLE} ?"), "", "HAVING SUM(v) > 5"),
         ("updated SELECT k, SUM(?) FROM (SELECT k, v * 2 AS ? FROM t) GROUP BY k", "x", "y"),
         ("updated SELECT k, ? FROM t", "v", "w + 1"),
         ("appended SELECT k, v FROM t WHERE ?", "v > 1", "w > 1"),

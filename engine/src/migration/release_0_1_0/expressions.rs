@@ -130,7 +130,7 @@ fn field_path(call: &ScalarFunctionExpr, brackets: Brackets) -> Option<String> {
     Some(path)
 }
 
-fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
+pub(in crate::migration) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
     if let Some(case) = expr.downcast_ref::<CaseExpr>() {
         return logic(case);
     }

@@ -6,6 +6,8 @@
 pub(super) mod expressions;
 pub(super) mod values;
 
+use std::collections::BTreeSet;
+
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
@@ -18,9 +20,46 @@ use crate::graph::{
     ids_of,
 };
 
+/// How many earlier calls of RANDOM and UUID in the process that planned a job are considered.
+const EARLIER_CALLS_MAX: u64 = 10_000;
+
 /// Computes the id that 0.1.0 gave to each node.
+///
+/// The names of columns with RANDOM or UUID had a number that counted such calls in the whole process. The count is
+/// chosen for which most ids are among the `stored` ones.
 #[must_use]
-pub fn ids(nodes: &[Node<'_>]) -> Vec<OperatorId> {
+pub fn ids(nodes: &[Node<'_>], stored: &BTreeSet<OperatorId>) -> Vec<OperatorId> {
+    let signatures = signatures(nodes);
+    let first =
+        signatures.iter().flat_map(|it| it.split(")#").skip(1)).filter_map(call_number).min();
+    let Some((first, _)) = first else { return ids_of(nodes, &signatures) };
+    let counted_from = |start: u64| {
+        let renumbered = |signature: &String| {
+            let mut pieces = signature.split(")#");
+            let head = pieces.next().map(str::to_owned);
+            let piece = |piece: &str| match call_number(piece) {
+                Some((number, rest)) => format!("{}{rest}", (number - first).saturating_add(start)),
+                None => piece.to_owned(),
+            };
+            head.into_iter().chain(pieces.map(piece)).collect::<Vec<_>>().join(")#")
+        };
+        ids_of(nodes, &signatures.iter().map(renumbered).collect::<Vec<_>>())
+    };
+    let starts = 0..if stored.is_empty() { 1 } else { EARLIER_CALLS_MAX };
+    let missing = |ids: &Vec<OperatorId>| ids.iter().filter(|id| !stored.contains(id)).count();
+    // A `)#` in a user's own name or string is not renumbered by the first candidate.
+    let unchanged = (!stored.is_empty()).then(|| ids_of(nodes, &signatures));
+    unchanged.into_iter().chain(starts.map(counted_from)).min_by_key(missing).unwrap_or_default()
+}
+
+/// Splits the number off the front of a string.
+fn call_number(text: &str) -> Option<(u64, &str)> {
+    let (number, rest) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    Some((number.parse().ok()?, rest))
+}
+
+fn signatures(nodes: &[Node<'_>]) -> Vec<String> {
     let signature = |node: &Node<'_>| match &node.kind {
         NodeKind::Source(source) => {
             let filters: Vec<String> = source.filters.iter().map(ToString::to_string).collect();
@@ -29,7 +68,7 @@ pub fn ids(nodes: &[Node<'_>]) -> Vec<OperatorId> {
         NodeKind::Operator(operator) => signature(&operator.spec, &operator.inputs),
         NodeKind::Sink(sink) => format!("sink {}", sink.table),
     };
-    ids_of(nodes, &nodes.iter().map(signature).collect::<Vec<_>>())
+    nodes.iter().map(signature).collect()
 }
 
 fn signature(spec: &OperatorSpec, inputs: &[SchemaRef]) -> String {

@@ -6,6 +6,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 use datafusion::physical_expr::expressions::CaseExpr;
 
+use super::types::{rounds_differently, with_bigint_literals};
 use crate::OperatorId;
 use crate::function::aggregate_name;
 use crate::graph::{
@@ -14,6 +15,8 @@ use crate::graph::{
 use crate::migration::release_0_1_0::expressions::{Brackets, expression_sql};
 use crate::migration::release_0_1_0::join_type;
 use crate::migration::release_0_1_0::values::describe_ms;
+
+type Print<'a> = &'a dyn Fn(&PhysicalExprRef) -> String;
 
 /// Computes the id that the single-node release gave to each checkpointed node.
 ///
@@ -24,14 +27,21 @@ pub fn ids(nodes: &[Node<'_>], stored: &BTreeSet<OperatorId>) -> Vec<OperatorId>
     let mut ids = Vec::with_capacity(nodes.len());
     let mut roots: Vec<Vec<u64>> = Vec::with_capacity(nodes.len());
     let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut is_rounded: Vec<bool> = Vec::with_capacity(nodes.len());
     for node in nodes {
+        let operator = if let NodeKind::Operator(it) = &node.kind { Some(it) } else { None };
+        let reads_rounded = node.inputs().any(|input| is_rounded[input]);
+        let is_inherited = reads_rounded && !node.is_checkpointed();
+        is_rounded.push(is_inherited || operator.is_some_and(|it| rounds_differently(it)));
         let inputs: Vec<u64> = node.inputs().flat_map(|it| roots[it].iter().copied()).collect();
         // Equal nodes were numbered in their order.
         let candidate = |text: &String| {
             let plain = hash_of(text, inputs.iter().copied());
             (plain, hash_of(text, inputs.iter().chain(seen.get(&plain)).copied()))
         };
-        let candidates: Vec<_> = signatures(node).iter().map(candidate).collect();
+        let cannot_resume = reads_rounded && operator.is_some_and(|it| is_retracted(&it.spec));
+        let signatures = if cannot_resume { Vec::new() } else { signatures(node) };
+        let candidates: Vec<_> = signatures.iter().map(candidate).collect();
         let found = candidates.iter().find(|(_, id)| stored.contains(&OperatorId(*id)));
         let own = (node.id().0, node.id().0);
         let (plain, id) = found.or(candidates.first()).copied().unwrap_or(own);
@@ -40,6 +50,10 @@ pub fn ids(nodes: &[Node<'_>], stored: &BTreeSet<OperatorId>) -> Vec<OperatorId>
         roots.push(if node.is_checkpointed() { vec![id] } else { inputs });
     }
     ids
+}
+
+fn is_retracted(spec: &OperatorSpec) -> bool {
+    matches!(spec, OperatorSpec::GroupAggregate(it) if it.input == ChangelogMode::Retract)
 }
 
 fn signatures(node: &Node<'_>) -> Vec<String> {
@@ -51,12 +65,25 @@ fn signatures(node: &Node<'_>) -> Vec<String> {
             let filters = std::iter::once(filters.join(" AND ")).chain(unfiltered);
             filters.map(|filters| format!("source {} {filters}", source.table)).collect()
         }
-        NodeKind::Operator(it) => operator(&it.spec, &it.inputs).into_iter().collect(),
+        NodeKind::Operator(it) => {
+            let fields = it.inputs.iter().flat_map(|input| input.fields().iter().cloned());
+            let rows = Schema::new(fields.collect::<Vec<_>>());
+            let plain = |expr: &PhysicalExprRef| expression_sql(expr, Brackets::Omitted);
+            let widened = |expr: &PhysicalExprRef| plain(&with_bigint_literals(expr, &rows));
+            let texts =
+                [&widened as Print<'_>, &plain].map(|sql| operator(&it.spec, &it.inputs, sql));
+            let mut texts: Vec<_> = texts.into_iter().flatten().collect();
+            // DISTINCT emitted its keys at the end of bounded input.
+            if matches!(&it.spec, OperatorSpec::GroupAggregate(it) if it.emit == Emit::First) {
+                texts.extend(texts.first().map(|text| format!("{text}; at the end")));
+            }
+            texts
+        }
         NodeKind::Sink(sink) => vec![format!("sink {}", sink.table)],
     }
 }
 
-fn operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> Option<String> {
+fn operator(spec: &OperatorSpec, inputs: &[SchemaRef], sql: Print<'_>) -> Option<String> {
     let rows = &inputs[0];
     let condition = |on: &[(usize, usize)], filter: Option<&PhysicalExprRef>| {
         let name = |side: usize, column: usize| inputs[side].field(column).name();
@@ -67,12 +94,12 @@ fn operator(spec: &OperatorSpec, inputs: &[SchemaRef]) -> Option<String> {
     };
     Some(match spec {
         OperatorSpec::WindowAggregate(it) => {
-            let groups = groups(&it.keys, &it.aggregates, rows);
+            let groups = groups(&it.keys, &it.aggregates, rows, sql);
             format!("WindowAggregate: {}; {groups}", window(it.window, rows))
         }
         OperatorSpec::GroupAggregate(it) => format!(
             "GroupAggregate: {}{}{}",
-            groups(&it.keys, &it.aggregates, rows),
+            groups(&it.keys, &it.aggregates, rows, sql),
             if it.input == ChangelogMode::Retract { "; over updates" } else { "" },
             if it.emit == Emit::Final { "; at the end" } else { "" },
         ),
@@ -119,12 +146,12 @@ fn window(spec: WindowSpec, rows: &Schema) -> String {
     }
 }
 
-fn groups(keys: &[usize], calls: &[AggregateCall], rows: &Schema) -> String {
+fn groups(keys: &[usize], calls: &[AggregateCall], rows: &Schema, sql: Print<'_>) -> String {
     let keys = list(keys.iter().map(|key| rows.field(*key).name().clone()));
-    format!("keys [{keys}], [{}]", list(calls.iter().map(call)))
+    format!("keys [{keys}], [{}]", list(calls.iter().map(|it| call(it, sql))))
 }
 
-fn call(call: &AggregateCall) -> String {
+fn call(call: &AggregateCall, sql: Print<'_>) -> String {
     // Arguments were not yet guarded by the call's FILTER.
     let argument = |argument: &PhysicalExprRef| {
         let case = argument.downcast_ref::<CaseExpr>().filter(|it| it.else_expr().is_none());
@@ -144,10 +171,6 @@ fn call(call: &AggregateCall) -> String {
         if order.is_empty() { "" } else { " ORDER BY " },
         call.filter.as_ref().map(|it| format!(" FILTER (WHERE {})", sql(it))).unwrap_or_default(),
     )
-}
-
-fn sql(expr: &PhysicalExprRef) -> String {
-    expression_sql(expr, Brackets::Omitted)
 }
 
 fn list(items: impl Iterator<Item = String>) -> String {

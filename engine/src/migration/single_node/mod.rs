@@ -4,6 +4,7 @@
 
 mod ids;
 mod state;
+mod types;
 
 pub use self::ids::ids;
 pub(super) use self::state::{upgrade_groups, upgrade_slices, upgrade_watermarks};

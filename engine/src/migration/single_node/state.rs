@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, BinaryArray, Int64Array, RecordBatch};
-use arrow::compute::cast;
+use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Float64Type, Int64Type, SchemaRef};
 use datafusion::physical_expr::aggregate::AggregateExprBuilder;
 use datafusion::physical_expr::expressions::lit;
@@ -32,7 +32,7 @@ pub(in crate::migration) fn upgrade_groups(
     };
     let (input, retracts) = (&upgrader.operator.inputs[0], spec.input == ChangelogMode::Retract);
     let mut columns = Columns { upgrader, old: rows.columns(), new: Vec::new() };
-    columns.keep(LEADING_COLUMNS + spec.keys.len())?;
+    columns.keep_keys(&spec.keys, input)?;
     for call in &spec.aggregates {
         let argument = call.args.first().and_then(|argument| argument.data_type(input).ok());
         // DISTINCT has the values and their counts before the state of the function.
@@ -53,7 +53,7 @@ pub(in crate::migration) fn upgrade_groups(
             }
             ("min" | "max", _) => columns.keep(if retracts { 2 } else { 1 })?,
             ("first_value" | "last_value", _) if call.order_by.is_empty() => columns.keep(2)?,
-            _ => columns.keep(accumulator_columns(upgrader, call, input)?)?,
+            _ => columns.narrow(accumulator_types(upgrader, call, input)?)?,
         }
     }
     columns.finish()
@@ -70,12 +70,12 @@ pub(in crate::migration) fn upgrade_slices(
         _ => return Err(upgrader.failed("it has no slices")),
     };
     let mut columns = Columns { upgrader, old: rows.columns(), new: Vec::new() };
-    columns.keep(LEADING_COLUMNS + spec.keys.len())?;
+    columns.keep_keys(&spec.keys, input)?;
     for call in &spec.aggregates {
         if aggregate_name(call.function.name()) == "sum" && !call.distinct {
             columns.widen_sum()?;
         } else {
-            columns.keep(accumulator_columns(upgrader, call, input)?)?;
+            columns.narrow(accumulator_types(upgrader, call, input)?)?;
         }
     }
     columns.finish()
@@ -94,12 +94,12 @@ pub(in crate::migration) fn upgrade_watermarks(
     columns.finish()
 }
 
-/// Returns the number of columns of the state of a call's DataFusion accumulator.
-fn accumulator_columns(
+/// Returns the types of the state of a call's DataFusion accumulator.
+fn accumulator_types(
     upgrader: &Upgrader,
     call: &AggregateCall,
     input: &SchemaRef,
-) -> Result<usize> {
+) -> Result<Vec<DataType>> {
     let args = if call.args.is_empty() { vec![lit(1_i64)] } else { call.args.clone() };
     let built = AggregateExprBuilder::new(Arc::clone(&call.function), args)
         .schema(Arc::clone(input))
@@ -108,7 +108,8 @@ fn accumulator_columns(
         .order_by(call.order_by.clone())
         .build();
     let fields = built.and_then(|function| function.state_fields());
-    fields.map(|fields| fields.len()).map_err(|error| upgrader.failed(error))
+    let fields = fields.map_err(|error| upgrader.failed(error))?;
+    Ok(fields.iter().map(|field| field.data_type().clone()).collect())
 }
 
 /// Consumes the old columns from left to right and collects the new ones.
@@ -126,6 +127,23 @@ impl<'a> Columns<'a> {
     fn keep(&mut self, count: usize) -> Result<()> {
         let kept = self.take(count)?;
         self.new.extend_from_slice(kept);
+        Ok(())
+    }
+
+    fn keep_keys(&mut self, keys: &[usize], input: &SchemaRef) -> Result<()> {
+        self.keep(LEADING_COLUMNS)?;
+        self.narrow(keys.iter().map(|key| input.field(*key).data_type().clone()).collect())
+    }
+
+    /// Keeps one column for each type. A BIGINT that is a narrower integer today is cast, and keeps its hash.
+    fn narrow(&mut self, types: Vec<DataType>) -> Result<()> {
+        let options = CastOptions { safe: false, ..CastOptions::default() };
+        for (column, kind) in self.take(types.len())?.iter().zip(types) {
+            let is_narrowed = *column.data_type() == DataType::Int64 && kind.is_signed_integer();
+            let kind = if is_narrowed { kind } else { column.data_type().clone() };
+            let column = cast_with_options(column, &kind, &options);
+            self.new.push(column.map_err(|error| self.upgrader.failed(error))?);
+        }
         Ok(())
     }
 
