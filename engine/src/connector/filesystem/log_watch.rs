@@ -13,8 +13,8 @@ use memchr::memchr;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
-use self::missed::Rotations;
-use self::names::{generation, may_be_renamed, sequence_of};
+pub(super) use self::guard::GuardedPieces;
+use self::names::{generation, sequence_of};
 use super::commit_log::CommitLog;
 use super::options::Options;
 use super::place::Place;
@@ -28,7 +28,9 @@ use crate::time::{Instant, TimestampMs};
 use crate::{Error, Result};
 
 mod copies;
+mod guard;
 mod holes;
+mod locate;
 mod missed;
 mod names;
 mod saved;
@@ -151,7 +153,8 @@ impl LogWatch {
 
     /// Returns the state of a file that has not been read.
     fn unread(&self, file: &ObjectMeta) -> Log {
-        let log = Some(LogId { identity: self.place.identity_of(file), tail: None, start: 0 });
+        let log =
+            Some(LogId { identity: self.place.identity_of(file), tail: None, start: 0, end: None });
         let rank = file.last_modified.timestamp_micros();
         Log::at(file.location.to_string(), Position { log, rank, ..Position::default() })
     }
@@ -178,6 +181,11 @@ impl LogWatch {
             log.position.log.iter_mut().for_each(|log| log.start = start);
             log.knows_start = true;
         }
+        // Before the lines are looked at, so that a truncation after that changes it.
+        let end = if self.place.is_remote() { None } else { self.end_of(file).await? };
+        if end.is_none() && !self.place.is_remote() {
+            return Ok(None);
+        }
         let has_lines = match self.look_into(file, &log.position).await? {
             Seen::Gone | Seen::Changed => return Ok(None),
             Seen::NoLine => false,
@@ -187,11 +195,24 @@ impl LogWatch {
             // Rotated files that exist by now are older than the log, whenever it was created.
             log.position.rank = log.position.rank.max(now.saturating_mul(1000));
         }
-        let found = has_lines.then(|| Position { until: Some(file.size), ..log.position.clone() });
+        let id = log.position.log.clone().map(|id| LogId { end, ..id });
+        let found = Position { until: Some(file.size), log: id, ..log.position.clone() };
         log.version = version.filter(|_| !has_lines);
         (log.path, log.rotated) = (file.location.to_string(), None);
         self.lock().logs.insert(self.place.identity_of(file), log);
-        Ok(found)
+        Ok(has_lines.then_some(found))
+    }
+
+    /// Returns the last bytes of a file, or `None` if it has gone or changed since it was listed.
+    async fn end_of(&self, file: &ObjectMeta) -> Result<Option<Tail>> {
+        if file.size == 0 {
+            return Ok(Some(Tail::of(&[Bytes::new()])));
+        }
+        let range = file.size.saturating_sub(Tail::BYTES_MAX as u64)..file.size;
+        let end = self.read(&mut file.clone(), range).await?;
+        // A file that has become shorter gives a part of the range.
+        let end = end.filter(|end| end.len() as u64 == file.size.min(Tail::BYTES_MAX as u64));
+        Ok(end.map(|end| Tail::of(&[end])))
     }
 
     /// Returns where to resume a known file that has changed, or `None` if it has changed again.
@@ -249,28 +270,6 @@ impl LogWatch {
         Ok(if has_line { Seen::Lines } else { Seen::NoLine })
     }
 
-    /// Forgets a log whose file is gone, or resumes it in the file that has taken its place if that
-    /// begins with what was read: some editors write a new file.
-    async fn take_over(&self, identity: &str, log: Log, listed: &BTreeSet<&str>) -> Result<()> {
-        let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
-        let file = self.place.head(&path).await?;
-        let is_known = file.as_ref().is_some_and(|file| self.log_of(file).is_some());
-        // Each rotation replaces the oldest rotated file.
-        let has_expired = log.path != log.sequence && (is_known || !listed.contains(&*log.path));
-        let Some(file) = file.filter(|_| log.position.byte > 0 && !has_expired) else {
-            self.lock().logs.remove(identity);
-            return Ok(());
-        };
-        let seen =
-            if is_known { Seen::Changed } else { self.look_into(&file, &log.position).await? };
-        match seen {
-            Seen::Changed => return Err(self.replaced(&file.location)),
-            Seen::Gone => {}
-            Seen::NoLine | Seen::Lines => self.move_log(identity, log, &file),
-        }
-        Ok(())
-    }
-
     /// Has a log go on in another file.
     fn move_log(&self, identity: &str, mut log: Log, file: &ObjectMeta) {
         let new = self.place.identity_of(file);
@@ -315,71 +314,16 @@ impl LogWatch {
         })
     }
 
-    /// Finds the file of a log that the table's listing does not have.
-    async fn find_unlisted(&self, identity: &str, log: &Log) -> Result<Option<ObjectMeta>> {
-        let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
-        let Some(file) = self.place.find(&path, identity).await? else { return Ok(None) };
-        let is_the_log = if log.is_at(&file) {
-            true
-        } else if log.position.tail().is_some() {
-            self.is_intact(&file, log).await?
-        } else {
-            may_be_renamed(&log.path, file.location.as_ref())
-        };
-        Ok(is_the_log.then_some(file))
+    fn sequence_of_file(&self, file: &ObjectMeta) -> String {
+        let known = self.log_of(file).map(|log| log.sequence);
+        known.unwrap_or_else(|| sequence_of(file.location.as_ref()).to_owned())
     }
 
-    /// Returns the files to read by their identities, each with whether it is one of `listed`, the
-    /// table's own files. The others are rotated logs. Forgets the logs that are gone.
-    async fn locate(
-        &self,
-        listed: &[ObjectMeta],
-        now: Option<TimestampMs>,
-    ) -> Result<BTreeMap<String, (ObjectMeta, bool)>> {
-        let (mut files, mut rotations) = (BTreeMap::new(), Rotations::default());
-        for file in listed {
-            self.follow_copy(file, &mut rotations).await?;
-        }
-        for file in listed.iter().filter(|file| !self.may_be_copy(file, now)) {
-            files.insert(self.place.identity_of(file), (file.clone(), true));
-        }
-        let names: BTreeSet<&str> = listed.iter().map(|file| file.location.as_ref()).collect();
-        let (logs, mut gone) = (self.lock().logs.clone(), Vec::new());
-        for (identity, log) in logs {
-            if !files.contains_key(&identity)
-                && let Some(file) = self.find_unlisted(&identity, &log).await?
-            {
-                files.insert(identity.clone(), (file, false));
-            }
-            let Some((file, _)) = files.get(&identity) else {
-                gone.push((identity, log));
-                continue;
-            };
-            let is_current = log.path == log.sequence;
-            // A log without a line shows no trace of a truncation.
-            let may_be_truncated =
-                is_current && log.position.byte == 0 && log.version != Some(version_of(file));
-            let is_rotated = !log.is_at(file) && (is_current || names.contains(&*log.sequence));
-            if !self.place.is_remote() && (may_be_truncated || is_rotated) {
-                rotations.note(&log);
-            }
-        }
-        for file in self.adopt_missed(&rotations).await? {
-            files.entry(self.place.identity_of(&file)).or_insert((file, false));
-        }
-        gone.retain(|(identity, _)| !files.contains_key(identity));
-        for (identity, log) in gone {
-            self.take_over(&identity, log, &names).await?;
-        }
-        Ok(files)
-    }
-
-    /// Returns the sequence of a file, and whether it was renamed while its lines are being cut.
-    fn place_in_sequence(&self, file: &ObjectMeta) -> (String, bool) {
-        match self.log_of(file) {
-            Some(log) => (log.sequence.clone(), log.is_being_cut && !log.is_at(file)),
-            None => (sequence_of(file.location.as_ref()).to_owned(), false),
-        }
+    /// Returns the identities of the logs whose lines are being cut into pieces.
+    fn being_cut(&self) -> BTreeSet<String> {
+        let state = self.lock();
+        let logs = state.logs.iter().filter(|(_, log)| log.is_being_cut);
+        logs.map(|(identity, _)| identity.clone()).collect()
     }
 
     /// Returns the highest rank in each sequence of the lines that were found.
@@ -403,22 +347,28 @@ impl Watch for LogWatch {
         let mut listed = listed?;
         listed.retain(|file| self.is_own(&self.place.identity_of(file)));
         sort_by_time(&mut listed);
+        // A cut may end during this look, after the search for the log's copy has passed it over.
+        let being_cut = self.being_cut();
         let mut files: Vec<_> = self.locate(&listed, now).await?.into_values().collect();
         // The end of a rotated file comes before the beginning of the next, though their times may be equal.
         files.sort_by_cached_key(|(file, _)| {
             let path = file.location.to_string();
-            let is_current = self.place_in_sequence(file).0 == path;
+            let is_current = self.sequence_of_file(file) == path;
             (is_current, file.last_modified, Reverse(generation(&path)), path)
         });
-        let (mut found, mut ranks, mut waiting) = (Vec::new(), self.ranks(), BTreeSet::new());
+        let (mut found, mut ranks, mut waiting) =
+            (Vec::new(), self.ranks(), BTreeSet::<String>::new());
         for (file, is_listed) in files {
+            if being_cut.contains(&self.place.identity_of(&file)) {
+                // The last lines of a rotated log are found by a later look, and newer files wait for them.
+                let rotated = self.log_of(&file).filter(|log| !log.is_at(&file));
+                waiting.extend(rotated.map(|log| log.sequence));
+                continue;
+            }
             let appended = self.appended(&file, now).await?;
             let position = appended.or_else(|| (!is_listed).then(|| self.last_line(&file))?);
-            let (sequence, is_unfinished) = self.place_in_sequence(&file);
-            if is_unfinished {
-                // Its last lines are found by a later look, and newer files wait for them.
-                waiting.insert(sequence);
-            } else if let Some(mut position) = position.filter(|_| !waiting.contains(&sequence)) {
+            let sequence = self.sequence_of_file(&file);
+            if let Some(mut position) = position.filter(|_| !waiting.contains(&sequence)) {
                 let rank = ranks.entry(sequence).or_default();
                 *rank = file.last_modified.timestamp_micros().max(*rank + 1);
                 position.rank = *rank;
@@ -453,6 +403,7 @@ impl Watch for LogWatch {
         let Some(LogId { identity, .. }) = &position.log else { return };
         if let Some(log) = self.lock().logs.get_mut(identity) {
             log.position = Position { until: None, is_closed: false, ..position };
+            log.position.log.iter_mut().for_each(|log| log.end = None);
             log.is_being_cut = has_more;
         }
     }

@@ -71,6 +71,10 @@ impl Followed {
     async fn read(&mut self) -> Result<()> {
         self.clock.advance_to(self.clock.now_ms() + 1000);
         let found = self.watch.look().await?;
+        self.read_found(found).await
+    }
+
+    async fn read_found(&mut self, found: Vec<Split>) -> Result<()> {
         self.watch.add(&found);
         let size = PieceSize { readers: 1, bytes: 1..=5 };
         for split in found {
@@ -432,6 +436,27 @@ async fn the_hole_that_truncation_leaves_is_skipped() {
             }
             assert_eq!(followed.rows, expected, "{format} {is_copied} {looks_between}");
         }
+    }
+}
+
+#[tokio::test]
+async fn lines_that_are_truncated_after_they_were_found_come_from_the_copy() {
+    for (before, after) in [("", "3\n"), ("", "longer line\n"), ("zero\n", "a much longer line\n")]
+    {
+        let mut followed = Followed::new("file:///t/a.log");
+        followed.append(before);
+        followed.modified("a.log", 100);
+        followed.read().await.unwrap();
+        followed.append("one\ntwo\n");
+        followed.modified("a.log", 200);
+        followed.clock.advance_to(10_000);
+        let found = followed.watch.look().await.unwrap();
+        std::fs::copy(followed.log("a.log"), followed.log("a.log.1")).unwrap();
+        std::fs::write(followed.log("a.log"), after).unwrap();
+        followed.read_found(found).await.unwrap();
+        followed.read().await.unwrap();
+        let expected = format!("{before}one\ntwo\n{after}");
+        assert_eq!(followed.rows, expected.lines().collect::<Vec<_>>());
     }
 }
 

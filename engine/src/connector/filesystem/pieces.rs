@@ -29,7 +29,8 @@ enum Cut {
 
 impl FilePieces {
     /// Begins at the position at which the file was opened.
-    pub(super) fn new(id: &str, file: OpenFile, position: Position, size: PieceSize) -> Self {
+    pub(super) fn new(id: &str, file: OpenFile, mut position: Position, size: PieceSize) -> Self {
+        position.log.iter_mut().for_each(|log| log.end = None);
         let cut = match file.rows {
             Opened::Parquet(file) => Cut::Parquet(file),
             Opened::Text(layout, content) => {

@@ -42,6 +42,8 @@ pub(super) struct LogId {
     pub(super) tail: Option<Tail>,
     /// Where the text begins, after the NUL bytes that truncation may leave.
     pub(super) start: u64,
+    /// What comes before `until` in lines that were just found. Checkpoints do not have it.
+    pub(super) end: Option<Tail>,
 }
 
 /// What tells a file from another one under its name.
@@ -146,13 +148,17 @@ impl LogId {
         if self.start > 0 {
             log["start"] = self.start.into();
         }
+        if let Some(end) = self.end {
+            log["end"] = end.to_json();
+        }
         log
     }
 
     fn of_json(value: &Value) -> Option<Self> {
         let identity = value.get("identity")?.as_str()?.to_owned();
         let start = value.get("start").and_then(Value::as_u64).unwrap_or(0);
-        Some(Self { identity, tail: value.get("tail").and_then(Tail::of_json), start })
+        let tail = |key: &str| value.get(key).and_then(Tail::of_json);
+        Some(Self { identity, tail: tail("tail"), start, end: tail("end") })
     }
 }
 
@@ -198,7 +204,7 @@ mod tests {
         let unnamed = Version { etag: None, ..file.clone() };
         for (file, until) in [(None, None), (Some(file), Some(4)), (Some(unnamed), None)] {
             let tail = Some(Tail::of(&[Bytes::from("x")]));
-            let log = until.map(|_| LogId { identity: "i".to_owned(), tail, start: 1 });
+            let log = until.map(|_| LogId { identity: "i".to_owned(), tail, start: 1, end: tail });
             let position = Position {
                 rank: 3,
                 byte: 1,

@@ -9,7 +9,7 @@ use object_store::path::Path;
 
 use super::commit_log::CommitLog;
 use super::conditions::Conditions;
-use super::log_watch::LogWatch;
+use super::log_watch::{GuardedPieces, LogWatch};
 use super::options::{CHANGELOG_MODE, Options};
 use super::pieces::{EndedPiece, FilePieces};
 use super::place::Place;
@@ -110,7 +110,11 @@ impl FilesystemSource {
         let path = Path::parse(&split.id)
             .map_err(|error| Error::storage(format!("open '{}'", split.id), error.into()))?;
         let file = match &position.log {
-            Some(log) => place.find(&path, &log.identity).await?,
+            // A listing may miss a file that is being renamed.
+            Some(log) => match place.find(&path, &log.identity).await? {
+                None => place.find(&path, &log.identity).await?,
+                found => found,
+            },
             None => place.head(&path).await?,
         };
         let file = match file {
@@ -215,8 +219,14 @@ impl Divisible for FilesystemSource {
     async fn pieces(&self, split: &Split, size: PieceSize) -> Result<Box<dyn Pieces>> {
         let position = Position::parse(&split.position)?;
         let id = split.id.clone();
-        if let Some(file) = self.open_file(split, &position).await? {
-            return Ok(Box::new(FilePieces::new(&id, file, position, size)));
+        let opened = self.open_file(split, &position).await.transpose();
+        if let Some(file) = opened {
+            let pieces = file.map(|file| FilePieces::new(&id, file, position.clone(), size));
+            let is_guarded = position.log.as_ref().is_some_and(|log| log.end.is_some());
+            if let Some(path) = Path::parse(&id).ok().filter(|_| is_guarded) {
+                return Ok(Box::new(GuardedPieces::new(self.place()?, path, position, pieces)));
+            }
+            return Ok(Box::new(pieces?));
         }
         let position = Position { ended: true, ..position };
         Ok(Box::new(EndedPiece { id, position, has_more: true }))

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
+use super::locate::Located;
 use super::names::{directory_of, is_rotation, sequence_of};
-use super::{Log, LogId, LogWatch, Position, Seen, Tail, version_of};
+use super::{Log, LogId, LogWatch, Position, Seen, version_of};
 use crate::Result;
 
 /// The sequences that may have been rotated, each with the time in microseconds up to which its files
@@ -28,8 +29,13 @@ impl Rotations {
 }
 
 impl LogWatch {
-    /// Follows the rotated files of these sequences that are newer than what was read, and returns them.
-    pub(super) async fn adopt_missed(&self, rotations: &Rotations) -> Result<Vec<ObjectMeta>> {
+    /// Follows the rotated files of these sequences that are newer than what was read, and adds them to
+    /// `located`. Updates the names of the files there that have been rotated since they were listed.
+    pub(super) async fn adopt_missed(
+        &self,
+        rotations: &Rotations,
+        located: &mut Located,
+    ) -> Result<()> {
         let directories: BTreeMap<_, _> =
             rotations.0.keys().map(|path| (directory_of(path), path)).collect();
         let mut sequences: BTreeMap<&String, Vec<ObjectMeta>> = BTreeMap::new();
@@ -42,10 +48,14 @@ impl LogWatch {
                 }
             }
         }
-        let mut adopted = Vec::new();
         for (sequence, files) in sequences {
             for file in &files {
                 let identity = self.place.identity_of(file);
+                if let Some((listed, _)) = located.get_mut(&identity)
+                    && listed.location != file.location
+                {
+                    listed.clone_from(file);
+                }
                 if file.last_modified.timestamp_micros() > rotations.0[sequence]
                     && is_rotation(file.location.as_ref())
                     && self.is_own(&identity)
@@ -53,12 +63,12 @@ impl LogWatch {
                     && !self.is_duplicate(file, &files).await?
                 {
                     let log = self.unread(file);
-                    self.lock().logs.insert(identity, log);
-                    adopted.push(file.clone());
+                    self.lock().logs.insert(identity.clone(), log);
+                    located.entry(identity).or_insert((file.clone(), false));
                 }
             }
         }
-        Ok(adopted)
+        Ok(())
     }
 
     /// Tells whether a file is unknown, or a known copy that the next copy has overwritten.
@@ -71,9 +81,8 @@ impl LogWatch {
     /// Tells whether a followed file begins with the content of `file`, as a log does that has been
     /// copied and not yet truncated.
     async fn is_duplicate(&self, file: &ObjectMeta, sequence: &[ObjectMeta]) -> Result<bool> {
-        let end = file.size.saturating_sub(Tail::BYTES_MAX as u64)..file.size;
-        let Some(end) = self.read(&mut file.clone(), end).await? else { return Ok(true) };
-        let log = LogId { identity: String::new(), tail: Some(Tail::of(&[end])), start: 0 };
+        let Some(end) = self.end_of(file).await? else { return Ok(true) };
+        let log = LogId { identity: String::new(), tail: Some(end), start: 0, end: None };
         let end = Position { byte: file.size, log: Some(log), ..Position::default() };
         for other in sequence {
             if other.location != file.location

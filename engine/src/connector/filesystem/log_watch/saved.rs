@@ -41,7 +41,7 @@ fn parse(text: &str) -> Option<Vec<Log>> {
     let text = zstd::decode_all(BASE64_STANDARD.decode(text).ok()?.as_slice()).ok()?;
     let log = |(path, identity, byte, lines, rank, tail): Saved| {
         let tail = tail.map(|(bytes, hash)| Tail { bytes, hash });
-        let log = Some(LogId { identity, tail, start: 0 });
+        let log = Some(LogId { identity, tail, start: 0, end: None });
         Log::at(path, Position { byte, lines, log, rank, ..Position::default() })
     };
     Some(serde_json::from_slice::<Vec<Saved>>(&text).ok()?.into_iter().map(log).collect())
