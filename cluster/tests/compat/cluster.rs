@@ -92,12 +92,13 @@ impl Cluster {
         self.attempt(arguments).await.unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// Lists the jobs.
+    /// Lists the jobs without the test's own queries, which fail until a job has written their table.
     ///
     /// # Panics
     /// If a job has failed or is suspended.
     pub(crate) async fn jobs(&self) -> Result<Vec<Value>, String> {
-        let jobs = json_lines(&self.attempt(&["jobs", "--format", "json"]).await?);
+        let mut jobs = json_lines(&self.attempt(&["jobs", "--format", "json"]).await?);
+        jobs.retain(|job| !job["name"].as_str().unwrap().starts_with("query-"));
         for job in &jobs {
             assert!(job["state"] != "failed" && job["state"] != "suspended", "{job}");
         }

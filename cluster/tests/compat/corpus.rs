@@ -119,6 +119,7 @@ async fn resume(name: &str) {
 
 macro_rules! items {
     ($($test:ident: $item:literal,)*) => {
+        const ITEMS: &[&str] = &[$($item),*];
         $(
             #[tokio::test]
             async fn $test() {
@@ -141,4 +142,25 @@ items! {
     three_masters_of_0_1_0_restart: "1dead9b/three_masters",
     backup_of_0_1_0_restores: "1dead9b/backup",
     catalog_and_tables_of_adb8e90_open: "adb8e90/catalog",
+    aggregates_of_adb8e90_resume: "adb8e90/aggregates",
+    joins_of_adb8e90_resume: "adb8e90/joins",
+    jobs_of_adb8e90_resume_inside_files: "adb8e90/inside_files",
+}
+
+#[test]
+fn every_item_has_a_test() {
+    let root = recorded("");
+    let pattern = format!("{}/*/*.json", glob::Pattern::escape(root.to_str().unwrap()));
+    let mut found: Vec<String> = glob::glob(&pattern)
+        .unwrap()
+        .map(|path| {
+            let path = path.unwrap();
+            let entry = path.parent().unwrap().file_name().unwrap();
+            format!("{}/{}", entry.display(), path.file_stem().unwrap().display())
+        })
+        .collect();
+    let mut tested = ITEMS.to_vec();
+    found.sort_unstable();
+    tested.sort_unstable();
+    assert_eq!(found, tested);
 }

@@ -525,12 +525,19 @@ def paced_interval_join(kind: str) -> str:
 # The jobs of adb8e90, which could not monitor a directory.
 PACED_AGGREGATES = [
     PACED_GROUP_BY,
-    appending(
+    Job(
         "group_by_expressions",
         "GroupAggregate",
-        "bucket BIGINT, total BIGINT, third DECIMAL(38,12), noise INT",
-        "SELECT MOD(n, 30) + 1, SUM(v * 2 + 1), SUM(CAST(v AS DECIMAL(10, 2))) / 3,\n"
-        "  CHAR_LENGTH(MAX(noise))\nFROM paced GROUP BY MOD(n, 30) + 1",
+        [
+            Insert(
+                "group_by_expressions",
+                "bucket BIGINT, total BIGINT, third DECIMAL(38,12), noise INT",
+                "SELECT MOD(n, 30) + 1, SUM(v * 2 + 1), SUM(CAST(v AS DECIMAL(10, 2))) / 3,\n"
+                "  CHAR_LENGTH(MAX(noise))\nFROM paced GROUP BY MOD(n, 30) + 1",
+                # adb8e90 truncates the last digit of a quotient. Later releases round it.
+                compared="bucket, total, CAST(third AS DECIMAL(10, 4)) AS third, noise",
+            )
+        ],
     ),
     appending(
         "tumble",
