@@ -12,22 +12,27 @@ use rainstorm_engine::{Error, Result};
 use rainstorm_planner::script::{Script, TimedStep};
 use rainstorm_planner::session::Session;
 use rainstorm_planner::{Planner, STACK_BYTES};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::events::Stop;
 use super::statements::timed_out;
 
-/// Runs a function on a new planning thread.
+/// Limits the planning threads of the process: each reserves [`STACK_BYTES`] of address space.
+static THREADS: Semaphore = Semaphore::const_new(16);
+
+/// Runs a function on a new planning thread, once there is room for one.
 ///
 /// # Errors
 /// `Io` if the thread cannot be started, `Internal` if the function panics.
 pub(super) async fn on_thread<T: Send + 'static>(
     function: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T> {
+    let permit = THREADS.acquire().await.map_err(|error| Error::Internal(error.to_string()))?;
     let (sender, result) = oneshot::channel();
     let thread = std::thread::Builder::new().name("planning".to_owned()).stack_size(STACK_BYTES);
     let work = move || {
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
+        drop(permit);
         // The caller may have stopped waiting.
         let _ = sender.send(result.map_err(|panic| Error::of_panic("the planner", &*panic)));
     };

@@ -132,7 +132,7 @@ pub async fn run(
     skipped_rows: &Arc<AtomicU64>,
     memory: &Arc<MemoryBudget>,
 ) -> Result<SendableRecordBatchStream> {
-    let threads = QueryThreads::start(query.parallelism)?;
+    let threads = QueryThreads::start(query)?;
     let (query, connectors) = (query.clone(), connectors.clone());
     let (skipped_rows, memory) = (Arc::clone(skipped_rows), Arc::clone(memory));
     let started = start(query, connectors, skipped_rows, memory, threads.cancelled());
@@ -149,7 +149,7 @@ pub async fn analyze(
     connectors: &ConnectorContext,
     memory: &Arc<MemoryBudget>,
 ) -> Result<String> {
-    let threads = QueryThreads::start(query.parallelism)?;
+    let threads = QueryThreads::start(query)?;
     let (query, connectors, memory) = (query.clone(), connectors.clone(), Arc::clone(memory));
     let started = start(query, connectors, Arc::default(), memory, threads.cancelled());
     let analyzed = async {

@@ -6,8 +6,10 @@
 
 use std::num::NonZero;
 
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt as _, stream};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -18,10 +20,15 @@ use tracing::Instrument as _;
 
 use super::cancel::own_thread;
 use crate::Error;
+use crate::graph::BatchQuery;
 
-/// Plans are walked recursively. Only the used part of a stack takes memory, but all of it counts
-/// towards `ulimit -d`, also for each blocking thread.
+/// The stack of a thread, since plans are walked recursively. Only its used part takes memory, but all
+/// of it counts towards `ulimit -d`, so small plans get a smaller one.
 const STACK_BYTES: usize = 64 << 20;
+const SMALL_STACK_BYTES: usize = 16 << 20;
+/// The most expression nodes of a small plan. An operator counts as [`OPERATOR_WEIGHT`] of them.
+const SMALL_PLAN_MAX: usize = 200;
+const OPERATOR_WEIGHT: usize = 8;
 /// Result batches that wait for the reader.
 const QUEUED_BATCHES: usize = 1;
 
@@ -34,14 +41,14 @@ pub(super) struct QueryThreads {
 
 impl QueryThreads {
     /// Starts one thread per partition, and at most one per core.
-    pub(super) fn start(partitions: usize) -> Result<Self> {
+    pub(super) fn start(query: &BatchQuery) -> Result<Self> {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let cancelled = CancellationToken::new();
         let owner = cancelled.clone();
         let runtime = Builder::new_multi_thread()
-            .worker_threads(partitions.clamp(1, cores))
+            .worker_threads(query.parallelism.clamp(1, cores))
             .thread_name("query")
-            .thread_stack_size(STACK_BYTES)
+            .thread_stack_size(stack_bytes(&query.plan)?)
             .on_thread_start(move || own_thread(&owner))
             .enable_all()
             .build()
@@ -94,6 +101,24 @@ impl Drop for QueryThreads {
             runtime.shutdown_background();
         }
     }
+}
+
+/// Returns the stack size for a plan. The walk stops early, so it needs little stack itself.
+fn stack_bytes(plan: &LogicalPlan) -> Result<usize> {
+    let mut size = 0;
+    let mut count = |weight: usize| -> Result<TreeNodeRecursion> {
+        size += weight;
+        Ok(if size > SMALL_PLAN_MAX {
+            TreeNodeRecursion::Stop
+        } else {
+            TreeNodeRecursion::Continue
+        })
+    };
+    plan.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| expr.apply(|_| count(1)))?;
+        count(OPERATOR_WEIGHT)
+    })?;
+    Ok(if size > SMALL_PLAN_MAX { STACK_BYTES } else { SMALL_STACK_BYTES })
 }
 
 async fn join<T>(task: JoinHandle<T>) -> Result<T> {
