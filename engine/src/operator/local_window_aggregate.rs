@@ -31,6 +31,8 @@ const HELD_BYTES_MAX: usize = 16 << 20;
 pub(super) struct LocalWindowAggregate {
     window: WindowSpec,
     slices: Slices,
+    /// The time up to which slices are being sent.
+    sending_until: TimestampMs,
     untimed_rows: u64,
     schema: SchemaRef,
 }
@@ -120,18 +122,15 @@ impl LocalWindowAggregate {
         Ok(Self {
             window: spec.window,
             slices: Slices::new(counting(spec, &node.inputs[0])?),
+            sending_until: TimestampMs::MIN,
             untimed_rows: 0,
             schema: Arc::clone(&node.output),
         })
     }
 
     fn send_until(&mut self, time: TimestampMs, out: &mut Output) -> Result<()> {
-        while let Some(slice) = self.slices.first()
-            && slice.time() <= time
-        {
-            self.send(slice, out)?;
-        }
-        Ok(())
+        self.sending_until = time;
+        self.resume(out)
     }
 
     fn send(&mut self, slice: Span, out: &mut Output) -> Result<()> {
@@ -205,7 +204,16 @@ impl Operator for LocalWindowAggregate {
         self.send_until(TimestampMs::MAX, out)
     }
 
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        while let Some(slice) = self.slices.first()
+            && slice.time() <= self.sending_until
+        {
+            self.send(slice, out)?;
+            if out.is_full() {
+                out.pause();
+                break;
+            }
+        }
         Ok(())
     }
 

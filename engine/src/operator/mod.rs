@@ -155,6 +155,9 @@ pub trait Transform: Send {
 
 /// Bytes that are emitted between two entries in the books.
 const BYTES_PER_HOLD: usize = 4 << 20;
+/// An output is [full](Output::is_full) with this many batches, or after one of more bytes than this.
+const SMALL_BATCHES_MAX: usize = 64;
+const SMALL_BATCH_BYTES: usize = 32 << 10;
 
 /// Collects what an operator emits, and counts it where it becomes much: one call may emit as much
 /// as the operator holds.
@@ -221,6 +224,12 @@ impl Output {
     /// [resumed](Operator::resume), and told nothing else in between: so a fan-out of any size takes little memory.
     pub fn pause(&mut self) {
         self.is_paused = true;
+    }
+
+    /// Tells whether an operator that emits many batches, which may be tiny, should pause now.
+    fn is_full(&self) -> bool {
+        let is_large = |(batch, _): &(Batch, _)| batch.memory_bytes() > SMALL_BATCH_BYTES;
+        self.batches.len() >= SMALL_BATCHES_MAX || self.batches.back().is_some_and(is_large)
     }
 
     /// Tells whether the operator is to be resumed, which the caller does then.

@@ -27,7 +27,7 @@ use crate::{Error, Result};
 /// Aggregates each row once, into its slice, and emits a window when time has passed its end.
 /// Windows are emitted in the order of their ends, each with the groups that have rows. One slice may
 /// belong to millions of windows, so the next window is computed from the slices, and the operator
-/// pauses after each.
+/// pauses between windows.
 ///
 /// Where windows are of processing time the output has a watermark of its own, in the clock's time,
 /// and that of the input goes no further.
@@ -316,14 +316,16 @@ impl Operator for WindowAggregate {
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         let Some(mut firing) = self.firing.take() else { return Ok(()) };
-        if let Some(window) = self.next_due(firing) {
+        while let Some(window) = self.next_due(firing) {
             self.fire(window, out)?;
             firing.last = Some(window);
+            if out.is_full() {
+                self.firing = Some(firing);
+                out.pause();
+                return Ok(());
+            }
         }
-        if self.next_due(firing).is_some() {
-            self.firing = Some(firing);
-            out.pause();
-        } else if self.clock.is_none() || firing.until < TimestampMs::MAX {
+        if self.clock.is_none() || firing.until < TimestampMs::MAX {
             // At the end of the input, windows of processing time fire early. The clock's time is
             // saved as it is, because another subtask may resume from it.
             self.passed.advance(firing.until);

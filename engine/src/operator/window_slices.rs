@@ -21,6 +21,10 @@ const VERSION: u16 = 2;
 const SPAN_COLUMNS: usize = 2;
 /// Sealed parts that a slice may gather, one a barrier, before they are merged into one.
 const PARTS_MAX: usize = 16;
+/// What a slice takes beside its values, for itself and for each column of keys or states. Sessions
+/// and HOP can have about as many slices as rows.
+const SLICE_BYTES: usize = 384;
+const COLUMN_BYTES: usize = 256;
 
 /// The groups of one slice: parts that were sealed, oldest first, and the one that takes rows.
 #[derive(Default)]
@@ -95,6 +99,7 @@ pub(super) struct Slices {
     by_span: BTreeMap<Span, SliceGroups>,
     lists: Lists,
     held_bytes: usize,
+    bytes_per_slice: usize,
     fired_bytes: usize,
 }
 
@@ -102,7 +107,9 @@ impl Slices {
     /// Starts without slices.
     pub(super) fn new(grouping: Grouping) -> Self {
         let lists = Lists::new("slices", VERSION);
-        Self { grouping, by_span: BTreeMap::new(), lists, held_bytes: 0, fired_bytes: 0 }
+        let bytes_per_slice = SLICE_BYTES + COLUMN_BYTES * grouping.part_fields().len();
+        let by_span = BTreeMap::new();
+        Self { grouping, by_span, lists, held_bytes: 0, bytes_per_slice, fired_bytes: 0 }
     }
 
     /// Returns what is grouped by and aggregated.
@@ -265,7 +272,7 @@ impl Slices {
 
     /// Returns an estimate of the bytes that it holds.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.held_bytes
+        self.held_bytes + self.by_span.len() * self.bytes_per_slice
     }
 
     /// Seals all slices and writes their new parts, in order.
@@ -357,7 +364,8 @@ mod tests {
         }
         slices.add_part(spans[1], keys(0..100)).expect("is added");
         let held = |slices: &Slices| -> usize {
-            slices.by_span.values().flat_map(|slice| &slice.parts).map(held_bytes).sum()
+            let parts = slices.by_span.values().flat_map(|slice| &slice.parts);
+            parts.map(held_bytes).sum::<usize>() + slices.by_span.len() * slices.bytes_per_slice
         };
         assert_eq!(slices.memory_bytes(), held(&slices));
         slices.read(&spans[..1]).expect("is read");

@@ -81,7 +81,7 @@ fn a_late_row_counts_in_the_hop_windows_that_are_still_open() {
 }
 
 #[test]
-fn the_operator_pauses_after_each_window() {
+fn the_operator_pauses_between_windows() {
     let hop = Window::Hop { size_ms: 500, slide_ms: 1, offset_ms: 0 };
     let cumulate = Window::Cumulate { size_ms: 500, step_ms: 1, offset_ms: 0 };
     for (window, rows) in [(hop, 1000), (cumulate, 999)] {
@@ -89,10 +89,17 @@ fn the_operator_pauses_after_each_window() {
         test.rows("+ a 1 0\n + b 2 1");
         test.watermark(100);
         test.end(0);
-        assert_eq!(test.most_rows_at_once(), 2);
+        assert!(test.most_rows_at_once() <= 2 * super::super::SMALL_BATCHES_MAX);
         assert_eq!(test.lines().len(), rows);
         assert_eq!(test.operator().memory_bytes(), 0);
     }
+}
+
+#[test]
+fn a_slice_of_one_row_counts_with_its_overhead() {
+    let mut test = event_time(TUMBLE);
+    (0..100).for_each(|nth| test.rows(&format!("+ a 1 {}", 10 * nth)));
+    assert!(test.operator().memory_bytes() > 100 << 10);
 }
 
 #[test]
