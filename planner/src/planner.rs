@@ -129,6 +129,22 @@ impl Planner {
     pub fn catalog(&self, script: &str) -> Result<Catalog, SqlErrors> {
         restore::catalog(&self.functions, script)
     }
+
+    /// Restores the temporary objects of a session from their [`Catalog::to_script`]. Also returns an
+    /// error message for each object that cannot be restored.
+    ///
+    /// # Errors
+    /// If the script cannot be parsed.
+    pub fn temporary_objects(&self, script: &str) -> Result<(Catalog, Vec<String>), SqlErrors> {
+        let mut run = ScriptPlanner::new(self, Session::default(), "/");
+        let mut lost = Vec::new();
+        for parsed in parse::parse_script(script)? {
+            // Not checked: a view may refer to shared tables, which are not known here.
+            let defined = run.define(&parsed.statement, false);
+            lost.extend(defined.err().map(|errors| errors.to_string()));
+        }
+        Ok((run.session.temporary, lost))
+    }
 }
 
 /// Plans one script.
@@ -173,7 +189,7 @@ impl<'a> ScriptPlanner<'a> {
             Statement::CreateTable(_)
             | Statement::CreateView(_)
             | Statement::CreateFunction(_)
-            | Statement::Drop(_) => self.define(&parsed.statement),
+            | Statement::Drop(_) => self.define(&parsed.statement, true),
             Statement::Insert(inserts) => self.insert(inserts),
             Statement::Query(select) => {
                 self.flush()?;
@@ -232,11 +248,11 @@ impl<'a> ScriptPlanner<'a> {
     }
 
     /// INSERTs before it are bound already, so that nothing is taken away from them.
-    fn define(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
+    fn define(&mut self, statement: &Statement, checked: bool) -> Result<(), SqlErrors> {
         let definer = Definer {
             functions: &self.planner.functions,
             base_directory: self.base_directory,
-            checked: true,
+            checked,
         };
         let session = &mut self.session;
         let message = match statement {

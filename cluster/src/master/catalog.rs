@@ -95,7 +95,7 @@ impl SharedCatalog {
     }
 
     /// Parses the result of [`Catalog::to_script`].
-    pub(super) async fn parse(&self, text: String) -> Result<Catalog> {
+    async fn parse(&self, text: String) -> Result<Catalog> {
         let planner = self.planner.clone();
         let parsed = planning::on_thread(move || planner.catalog(&text)).await?;
         parsed.map_err(|errors| Error::Invalid(errors.to_string()))

@@ -84,7 +84,7 @@ impl Again {
 
 /// Plans scripts for the slots that there are.
 pub(super) struct ScriptPlanner {
-    planner: Planner,
+    pub(super) planner: Planner,
     clock: ClockRef,
     pub(super) catalog: SharedCatalog,
     pub(super) sessions: Sessions,

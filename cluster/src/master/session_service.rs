@@ -1,5 +1,6 @@
 //! The service through which clients save and restore their sessions.
 
+use rainstorm_planner::Planner;
 use rainstorm_proto::session::sessions_server::Sessions as SessionsService;
 use rainstorm_proto::session::{
     self as proto, CloseSessionReply, CloseSessionRequest, GetSessionRequest, OpenSessionReply,
@@ -7,9 +8,8 @@ use rainstorm_proto::session::{
 };
 use tonic::{Request, Response, Status};
 
-use super::catalog::SharedCatalog;
 use super::sessions::SessionState;
-use super::{Current, leading};
+use super::{Current, leading, planning};
 
 /// Serves the sessions of the leader.
 pub(crate) struct SessionFacing(pub(super) Current);
@@ -26,7 +26,7 @@ impl SessionsService for SessionFacing {
         if planner.sessions.get(&session).is_some() {
             return Ok(Response::new(OpenSessionReply::default()));
         }
-        let (state, lost) = restore(state.unwrap_or_default(), &planner.catalog).await;
+        let (state, lost) = restore(state.unwrap_or_default(), planner.planner.clone()).await;
         planner.sessions.put(&session, state);
         Ok(Response::new(OpenSessionReply { created: true, lost }))
     }
@@ -56,19 +56,21 @@ impl SessionsService for SessionFacing {
 }
 
 /// Rebuilds a session from a client's copy. Also returns the parts that could not be rebuilt.
-async fn restore(
-    saved: proto::SessionState,
-    catalog: &SharedCatalog,
-) -> (SessionState, Vec<String>) {
+async fn restore(saved: proto::SessionState, planner: Planner) -> (SessionState, Vec<String>) {
     let (mut state, mut lost) = (SessionState::default(), Vec::new());
-    if !saved.temporary_objects.is_empty() {
-        match catalog.parse(saved.temporary_objects).await {
-            Ok(temporary) => state.temporary = temporary,
+    let script = saved.temporary_objects;
+    if !script.is_empty() {
+        let parse = move || planner.temporary_objects(&script).map_err(|errors| errors.to_string());
+        match planning::on_thread(parse).await.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok((temporary, unreadable)) => {
+                state.temporary = temporary;
+                lost.extend(
+                    unreadable.iter().map(|object| format!("a temporary object: {object}")),
+                );
+            }
             Err(error) => lost.push(format!("all temporary objects: {error}")),
         }
     }
-    let unreadable = state.temporary.unreadable();
-    lost.extend(unreadable.map(|it| format!("temporary object '{}': {}", it.name, it.reason)));
     let settings = saved.settings.iter();
     let refused = settings.filter_map(|(key, value)| state.settings.set(key, value).err());
     lost.extend(refused.map(|invalid| format!("a setting: {invalid}")));
