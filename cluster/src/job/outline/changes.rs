@@ -3,6 +3,8 @@
 //! A change is compatible if it affects only future rows. It is incompatible if state would be lost, missing or
 //! misread, or if a retraction would differ from the row that was written before the checkpoint.
 
+use rainstorm_engine::wording::with_sql_types;
+
 use super::{Outline, Part, Role, StoredColumn, Updates};
 use crate::job::manifest::Manifest;
 use crate::job::migration;
@@ -98,14 +100,21 @@ fn other_tables(before: &[&Part], now: &[&Part]) -> Vec<String> {
 }
 
 fn changed_columns(old: &Part, new: &Part) -> Option<String> {
-    let fits = |(old, new): (&StoredColumn, &StoredColumn)| {
-        old.data_type == new.data_type && (old.lineage == new.lineage || old.name == new.name)
+    let has = |part: &Part, column: &StoredColumn| {
+        part.stored.iter().any(|other| other.lineage == column.lineage)
+    };
+    let fits = |(was, now): (&StoredColumn, &StoredColumn)| {
+        // An edited expression applies to future rows. One that has only moved would be misread.
+        let is_edited = was.computed && now.computed && !has(new, was) && !has(old, now);
+        was.data_type == now.data_type
+            && (was.lineage == now.lineage || was.name == now.name || is_edited)
     };
     if old.stored.len() == new.stored.len() && old.stored.iter().zip(&new.stored).all(fits) {
         return None;
     }
     let names = |part: &Part| {
-        part.stored.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")
+        let names: Vec<_> = part.stored.iter().map(|column| column.name.as_str()).collect();
+        with_sql_types(&names.join(", "))
     };
     let (was, now) = (names(old), names(new));
     Some(if was == now {

@@ -7,6 +7,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use datafusion::physical_expr::expressions::Column;
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::graph::{
     ChangelogMode, JobGraph, Lineage, Node, NodeKind, OperatorNode, OperatorSpec, SinkTarget, Term,
@@ -66,6 +67,9 @@ pub(super) struct StoredColumn {
     name: String,
     data_type: String,
     lineage: OperatorKey,
+    /// Whether it is an expression and not a plain column.
+    #[serde(default)]
+    computed: bool,
 }
 
 /// How the rows of a retracting input are filtered and projected on their way.
@@ -196,6 +200,7 @@ fn stored_columns(operator: &OperatorNode, ports: &[Vec<Lineage>]) -> Vec<Stored
             name: shortened(field.name().clone()),
             data_type: canonical_type(field.data_type()),
             lineage: OperatorKey(OperatorId(lineage.map_or(0, |column| column.digest))),
+            computed: lineage.is_some_and(|column| !column.expr.is::<Column>()),
         }
     };
     columns.into_iter().map(column).collect()
