@@ -13,6 +13,7 @@ use sqlparser::tokenizer::Span;
 
 use self::sentences::Place;
 use self::words::Described;
+use crate::coerce::OverLimit;
 use crate::error::{SqlError, SqlErrors, ViewError, span_from};
 use crate::session::QueryContext;
 
@@ -38,6 +39,9 @@ pub(crate) fn from_datafusion_in_query(
     context: QueryContext<'_>,
     query: &Query,
 ) -> SqlErrors {
+    if matches!(error, DataFusionError::External(inner) if inner.is::<OverLimit>()) {
+        return from_datafusion(error, query.span());
+    }
     let errors = collected(error);
     let is_placed = |error: &SqlError| error.line > 0;
     let is_whole = errors.iter().all(is_placed);
@@ -115,6 +119,9 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
         }
         DataFusionError::External(inner) if inner.is::<SqlError>() => {
             errors.extend(inner.downcast_ref::<SqlError>().cloned());
+        }
+        DataFusionError::External(inner) if inner.is::<OverLimit>() => {
+            errors.extend(inner.downcast_ref::<OverLimit>().map(|error| error.0.clone()));
         }
         other => {
             let Described { code, message, help, place } = words::describe(other);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{Int64Array, RecordBatch};
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 
 use super::counted::{option, wrong_option};
@@ -96,7 +96,8 @@ fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> Result<Option<
 fn place_column(spec: &SourceSpec) -> Option<usize> {
     let mode = spec.options.get(CHANGELOG_MODE)?;
     let last = spec.table_schema.fields().last().filter(|_| mode.eq_ignore_ascii_case("upsert"))?;
-    spec.schema.index_of(last.name()).ok()
+    // A definition is checked without the order columns.
+    spec.schema.index_of(last.name()).ok().filter(|_| *last.data_type() == DataType::Int64)
 }
 
 fn decode(

@@ -6,6 +6,9 @@ use datafusion::common::ScalarValue;
 
 use super::describe_ms;
 
+/// Longer strings are not written out. REPEAT can generate constants of many megabytes.
+const WRITTEN_BYTES_MAX: usize = 64 << 10;
+
 /// Writes a constant as SQL does, where that is not how DataFusion writes it.
 pub(super) fn value_sql(value: &ScalarValue) -> Option<String> {
     if value.is_null() {
@@ -30,6 +33,9 @@ pub(super) fn value_sql(value: &ScalarValue) -> Option<String> {
         }
         value => {
             let text = value.try_as_str()??;
+            if text.len() > WRITTEN_BYTES_MAX {
+                return Some(format!("(a string of {} bytes)", text.len()));
+            }
             Some(format!("'{}'", text.replace('\'', "''")))
         }
     }

@@ -3,12 +3,15 @@
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
+use datafusion::logical_expr::Aggregate;
+use rainstorm_engine::function::AS_WRITTEN;
 use sqlparser::ast::{
-    Expr, Function, NamedWindowExpr, Query, Select, Spanned, TableFactor, VisitorMut, WindowType,
+    Expr, Function, GroupByExpr, Ident, NamedWindowExpr, Query, Select, SelectItem, Spanned,
+    TableFactor, Value, VisitorMut, WindowType,
 };
 
 use crate::parse::call;
-use crate::visit::{change_expressions, visit_mut};
+use crate::visit::{change_expressions, visit_expressions, visit_mut};
 
 /// Writes RANGE UNBOUNDED PRECEDING behind each ORDER BY. DataFusion makes it ROWS where it takes a
 /// column for a key, as it does above UNNEST, and rows that are equal would not count together.
@@ -17,12 +20,51 @@ pub(super) fn write_out(query: &mut Query) {
     let ControlFlow::Continue(()) = visit_mut(query, &mut Explicit);
 }
 
+/// Turns a key that has the name of DataFusion's grouping id into an expression: an aggregation by
+/// grouping sets returns both.
+fn hide_grouping_id(select: &mut Select) {
+    let GroupByExpr::Expressions(keys, _) = &mut select.group_by else { return };
+    let is_id = |expr: &Expr| {
+        let name = match expr {
+            Expr::Identifier(name) => Some(name),
+            Expr::CompoundIdentifier(names) => names.last(),
+            _ => None,
+        };
+        name.is_some_and(|name| name.value == Aggregate::INTERNAL_GROUPING_ID)
+    };
+    let is_set =
+        |key: &Expr| matches!(key, Expr::GroupingSets(_) | Expr::Cube(_) | Expr::Rollup(_));
+    let find =
+        |key: &Expr| if is_id(key) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+    if !keys.iter().any(is_set) || visit_expressions(&*keys, find).is_continue() {
+        return;
+    }
+    for item in &mut select.projection {
+        if let SelectItem::UnnamedExpr(expr) = item
+            && is_id(expr)
+        {
+            let alias = Ident::new(Aggregate::INTERNAL_GROUPING_ID);
+            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+        }
+    }
+    let hide = |expr: &mut Expr| {
+        if is_id(expr) {
+            let written = Expr::value(Value::SingleQuotedString("key".to_owned()));
+            *expr = call(AS_WRITTEN, vec![expr.clone(), written], expr.span());
+        }
+    };
+    change_expressions(keys, hide);
+    change_expressions(&mut select.projection, hide);
+    change_expressions(&mut select.having, hide);
+}
+
 struct Explicit;
 
 impl VisitorMut for Explicit {
     type Break = Infallible;
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Infallible> {
+        hide_grouping_id(select);
         for window in &mut select.named_window {
             if let NamedWindowExpr::WindowSpec(spec) = &mut window.1
                 && !spec.order_by.is_empty()

@@ -31,6 +31,7 @@ use sqlparser::tokenizer::Span;
 
 use self::steps::{Input, Step};
 use super::bind_expression;
+use crate::analysis::free_name;
 use crate::parse::call;
 use crate::session::{QueryContext, Session};
 
@@ -39,22 +40,27 @@ const SHOWN_CHARACTERS: usize = 60;
 
 /// The staged expressions of one statement, by the names that its syntax tree calls them.
 #[derive(Default)]
-pub(super) struct StagedFunctions(RefCell<HashMap<String, Arc<ScalarUDF>>>);
+pub(super) struct StagedFunctions(RefCell<HashMap<String, Arc<Definition>>>);
 
 impl StagedFunctions {
     /// Replaces each deep expression in a part of a statement with a call.
     pub(super) fn stage(&self, context: QueryContext<'_>, node: &mut impl VisitMut) {
         cost::replace_deep(context, node, &|steps, arguments| {
             let mut functions = self.0.borrow_mut();
-            let name = format!("{STAGED} {}", functions.len());
-            let function = StagedExpression::new(context, steps, arguments.len());
-            functions.insert(name.clone(), Arc::new(ScalarUDF::from(function)));
+            // Equal expressions get one name, so that DataFusion matches them with GROUP BY.
+            let is_taken = |name: &str| functions.get(name).is_some_and(|it| it.steps != steps);
+            let name = free_name(format!("{STAGED} {:016x}", hash(&steps)), is_taken);
+            functions.entry(name.clone()).or_insert_with(|| {
+                Arc::new(Definition::new(context, name.clone(), steps, arguments.len()))
+            });
             call(&name, arguments, Span::empty())
         });
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<ScalarUDF>> {
-        self.0.borrow().get(name).cloned()
+        let definition = Arc::clone(self.0.borrow().get(name)?);
+        let staged = StagedExpression { definition, typing: None, typed: Mutex::default() };
+        Some(Arc::new(ScalarUDF::from(staged)))
     }
 }
 
@@ -78,6 +84,7 @@ pub(crate) struct StagedExpression {
 }
 
 struct Definition {
+    name: String,
     steps: Vec<Step>,
     description: String,
     signature: Signature,
@@ -85,8 +92,8 @@ struct Definition {
     functions: Registry,
 }
 
-impl StagedExpression {
-    fn new(context: QueryContext<'_>, steps: Vec<Step>, arguments: usize) -> Self {
+impl Definition {
+    fn new(context: QueryContext<'_>, name: String, steps: Vec<Step>, arguments: usize) -> Self {
         // Stable, so that nothing tries to compute it as a constant before it is compiled.
         let signature = match arguments {
             0 => Signature::nullary(Volatility::Stable),
@@ -94,10 +101,11 @@ impl StagedExpression {
         };
         let (session, functions) = (context.session.clone(), context.functions.clone());
         let description = describe(&steps);
-        let definition = Arc::new(Definition { steps, description, signature, session, functions });
-        Self { definition, typing: None, typed: Mutex::default() }
+        Self { name, steps, description, signature, session, functions }
     }
+}
 
+impl StagedExpression {
     /// Returns the staged expression that an expression calls, and its arguments.
     pub(crate) fn of(expr: &Expr) -> Option<(&Self, &[Expr])> {
         let Expr::ScalarFunction(call) = expr else { return None };
@@ -156,16 +164,20 @@ impl StagedExpression {
     }
 }
 
-/// Returns the start of the last step and an FNV-1a hash of all steps. Column names and operator
-/// ids contain it, so it must be the same in every build.
-fn describe(steps: &[Step]) -> String {
-    let texts: Vec<String> = steps.iter().map(|step| step.expr.to_string()).collect();
-    let hash = texts.join("\n").bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+/// Returns an FNV-1a hash of the steps. Column names and operator ids contain it, so it must be the
+/// same in every build.
+fn hash(steps: &[Step]) -> u64 {
+    let bytes = steps.iter().flat_map(|step| format!("{}\n", step.expr).into_bytes());
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    });
-    let shown: String =
-        texts.last().iter().flat_map(|last| last.chars().take(SHOWN_CHARACTERS)).collect();
-    format!("{shown} … {} steps, {hash:016x}", steps.len())
+    })
+}
+
+/// Returns the start of the last step, the number of steps and their hash.
+fn describe(steps: &[Step]) -> String {
+    let last = steps.last().map(|step| step.expr.to_string()).unwrap_or_default();
+    let shown: String = last.chars().take(SHOWN_CHARACTERS).collect();
+    format!("{shown} … {} steps, {:016x}", steps.len(), hash(steps))
 }
 
 impl PartialEq for StagedExpression {
@@ -191,8 +203,8 @@ impl fmt::Debug for StagedExpression {
 }
 
 impl ScalarUDFImpl for StagedExpression {
-    fn name(&self) -> &'static str {
-        STAGED
+    fn name(&self) -> &str {
+        &self.definition.name
     }
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {

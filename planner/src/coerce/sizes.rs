@@ -11,11 +11,10 @@ use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator};
 use rainstorm_engine::function::{CHECKED_CONCAT, checked_concat, has_size_limit, with_size_limit};
-use sqlparser::tokenizer::Span;
 
 use super::check::constant_value;
+use super::over_limit::over_limit;
 use crate::analysis::{Lineage, Measure};
-use crate::error::{fail, unsupported};
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 use crate::walk::{each_expression, has_expression, walk};
@@ -110,7 +109,7 @@ fn of_call(mut expr: Expr, constant_bytes: &Cell<usize>) -> Result<Transformed<E
         let message = format!(
             "a query that generates more than {CONSTANT_BYTES_MAX} bytes of constants is not supported"
         );
-        return Err(fail(unsupported(Span::empty(), message)));
+        return Err(over_limit(message, "generate fewer or shorter values"));
     }
     Ok(Transformed::new_transformed(expr, changed))
 }

@@ -50,6 +50,11 @@ impl Dialect for RainstormDialect {
                 Some(parser.parse_array_expr(true))
             }
             (Keyword::TRY_CAST, Token::LParen) => Some(parse_cast(parser, CastKind::TryCast)),
+            // After an error, sqlparser would take CASE for a column and parse its arms again.
+            (Keyword::CASE, Token::Word(next)) if next.keyword == Keyword::WHEN => {
+                parser.next_token();
+                Some(parser.parse_case_expr())
+            }
             (Keyword::NoKeyword, _) => None,
             _ => failures::parse_operand(parser),
         }

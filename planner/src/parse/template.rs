@@ -40,6 +40,7 @@ impl Template {
         script: &str,
         variables: &BTreeMap<String, String>,
     ) -> Result<Self, SqlErrors> {
+        check_written_length(script)?;
         let mut template = Self { text: String::new(), places: Vec::new(), lines: vec![0] };
         let mut errors = Vec::new();
         let mut state = State::Code;
@@ -48,7 +49,7 @@ impl Template {
         let mut rest = script.strip_prefix('\u{feff}').unwrap_or(script);
         let (mut start, mut start_place) = (0, place);
         while let Some(c) = rest.chars().next() {
-            template.check_length(start, start_place)?;
+            check_length(template.text.len() - start, template.text.len(), start_place)?;
             if let Some(name) = variable(rest).filter(|_| !state.is_comment()) {
                 let length = name.len() + 3;
                 match variables.get(name) {
@@ -68,7 +69,7 @@ impl Template {
                 (start, start_place) = (template.text.len(), place);
             }
         }
-        template.check_length(start, start_place)?;
+        check_length(template.text.len() - start, template.text.len(), start_place)?;
         template.places.push(place);
         SqlErrors::check(errors)?;
         Ok(template)
@@ -89,19 +90,6 @@ impl Template {
             }
         }
         errors
-    }
-
-    /// Refuses the text so far if it is too long, or if its statement at `start` is.
-    fn check_length(&self, start: usize, place: Location) -> Result<(), SqlError> {
-        let (what, limit, help) = if self.text.len() - start > STATEMENT_BYTES_MAX {
-            ("statement", STATEMENT_BYTES_MAX, "put its data into a file and read it as a table")
-        } else if self.text.len() > SCRIPT_BYTES_MAX {
-            ("script", SCRIPT_BYTES_MAX, "split it into several scripts")
-        } else {
-            return Ok(());
-        };
-        let message = format!("a {what} of more than {} MiB is not supported", limit >> 20);
-        Err(SqlError::at_location(SqlErrorCode::Unsupported, place, message).with_help(help))
     }
 
     fn push(&mut self, c: char, place: Location) {
@@ -137,6 +125,31 @@ impl State {
             other => other,
         }
     }
+}
+
+/// Refuses a text that is obviously too long, without scanning it character by character.
+fn check_written_length(script: &str) -> Result<(), SqlError> {
+    let mut start = 0;
+    for part in script.split(';') {
+        if let Err(error) = check_length(part.len(), script.len(), Location::new(1, 1)) {
+            let before = &script[..start + part.len() - part.trim_start().len()];
+            return Err(SqlError { line: before.matches('\n').count() + 1, ..error });
+        }
+        start += part.len() + 1;
+    }
+    Ok(())
+}
+
+fn check_length(statement: usize, script: usize, place: Location) -> Result<(), SqlError> {
+    let (what, limit, help) = if statement > STATEMENT_BYTES_MAX {
+        ("statement", STATEMENT_BYTES_MAX, "put its data into a file and read it as a table")
+    } else if script > SCRIPT_BYTES_MAX {
+        ("script", SCRIPT_BYTES_MAX, "split it into several scripts")
+    } else {
+        return Ok(());
+    };
+    let message = format!("a {what} of more than {} MiB is not supported", limit >> 20);
+    Err(SqlError::at_location(SqlErrorCode::Unsupported, place, message).with_help(help))
 }
 
 fn next_place(place: Location, c: char) -> Location {

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{ObjectName, ObjectNamePart, Query, Select, Visitor};
-use sqlparser::tokenizer::Span;
+use sqlparser::ast::{ObjectName, ObjectNamePart, Query, Select, Spanned, Visitor};
 
 use crate::error::{SqlError, unsupported};
 use crate::session::Session;
@@ -28,13 +27,13 @@ pub(crate) fn check_expanded_size(session: &Session, query: &Query) -> Result<()
         format!("a query that expands to more than {SELECTS_MAX} SELECTs is not supported");
     let help =
         "each use of a view or WITH query counts; write a part that is used often to a table";
-    Err(unsupported(Span::empty(), message).with_help(help))
+    Err(unsupported(query.span(), message).with_help(help))
 }
 
 fn selects(session: &Session, query: &Query, views: &mut BTreeMap<String, usize>) -> usize {
-    let mut counter = Counter { session, views, open: vec![OpenQuery::default()] };
+    let mut counter = Counter { session, views, open: vec![OpenQuery::default()], largest: 0 };
     let _ = visit(query, &mut counter);
-    counter.open.pop().map_or(0, |outermost| outermost.selects)
+    counter.open.pop().map_or(0, |outermost| outermost.selects).max(counter.largest)
 }
 
 struct Counter<'a> {
@@ -43,6 +42,8 @@ struct Counter<'a> {
     views: &'a mut BTreeMap<String, usize>,
     /// The queries that the visit is inside of.
     open: Vec<OpenQuery>,
+    /// The size of the largest WITH query. It is bound even if nothing uses it.
+    largest: usize,
 }
 
 #[derive(Default)]
@@ -90,6 +91,7 @@ impl Visitor for Counter<'_> {
             && let Some(name) = outer.coming.pop()
         {
             outer.defined.insert(name, size);
+            self.largest = self.largest.max(size);
         } else {
             self.add(size);
         }

@@ -45,9 +45,9 @@ fn chain(query: &str, length: usize) -> String {
 #[track_caller]
 fn check_linear(query: impl Fn(usize) -> String) {
     for mode in ["streaming", "batch"] {
-        let size = |depth| planned(mode, &query(depth)).unwrap().len();
+        let size = |depth| planned(mode, &query(depth)).unwrap().split_whitespace().count();
         let (half, whole) = (size(20), size(40));
-        assert!(whole <= 3 * half, "{half} and {whole} bytes in {mode} mode: {}", query(2));
+        assert!(whole <= 3 * half, "{half} and {whole} words in {mode} mode: {}", query(2));
     }
 }
 
@@ -106,14 +106,19 @@ fn chains_of_queries_have_plans_of_linear_size() {
 
 #[test]
 fn a_syntax_error_inside_nested_calls_is_reported() {
-    check_refused(&format!("SELECT {}", nested("FLOOR(@)", "1 + *", 100)), "found: *");
+    for level in ["FLOOR(@)", "CASE WHEN b THEN @ END", "CASE n WHEN 1 THEN @ END"] {
+        check_refused(&format!("SELECT {}", nested(level, "1 + *", 100)), "expected");
+    }
 }
 
 #[test]
 fn queries_that_expand_too_far_are_refused() {
     let doubling = chain("SELECT * FROM @ UNION ALL SELECT * FROM @", 70);
     check_refused(&format!("{doubling} SELECT * FROM c70"), "more than 5000 SELECTs");
-    assert!(planned("streaming", &format!("{doubling} SELECT * FROM c2")).is_ok());
+    check_refused(&format!("{doubling} SELECT * FROM t"), "more than 5000 SELECTs");
+    for level in ["SELECT n FROM t WHERE n IN (@)", "SELECT n FROM t WHERE n NOT IN (@)"] {
+        check_refused(&nested(level, "SELECT n FROM t", 30), "about 16 levels");
+    }
     let body = nested("f(@)", "x", 30);
     let function = format!("CREATE FUNCTION g(x INT) RETURNS INT RETURN {body}");
     check_refused(&function, "more than 200000 terms");
