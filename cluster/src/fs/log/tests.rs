@@ -232,6 +232,8 @@ async fn a_master_does_not_start_with_a_command_that_it_does_not_know() {
     let command = proto::Command { version: 2, ..Default::default() }.encode_to_vec();
     stored.journal.save(None, &[Entry { at, content: Content::Command(command.into()) }]).unwrap();
     drop(stored);
-    let error = open(directory.path()).unwrap_err().to_string();
+    // The log owns a runtime, which a failed start drops.
+    let opened = tokio::task::spawn_blocking(move || open(directory.path())).await.unwrap();
+    let error = opened.unwrap_err().to_string();
     assert!(error.contains("version 2 of the format 'Raft command'"), "{error}");
 }
