@@ -71,7 +71,7 @@ pub(crate) fn has_upserts(options: &BTreeMap<String, String>) -> bool {
 }
 
 /// Makes a column that the lines of a changelog have beside the row.
-pub(crate) fn undeclared(name: &str, data_type: DataType) -> Column {
+fn undeclared(name: &str, data_type: DataType) -> Column {
     Column {
         name: name.to_owned(),
         declared: crate::types::type_sql(&data_type),

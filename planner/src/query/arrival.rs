@@ -13,30 +13,60 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::sum::sum_udaf;
-use datafusion::functions_window::expr_fn::row_number;
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
 use datafusion::logical_expr::{
-    Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, TableScan, ident, lit,
+    Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, TableScan, WindowFrame,
+    ident, lit,
 };
 use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, ORDER_COLUMNS};
 
+use crate::analysis::internal_name;
 use crate::bind::counts_copies;
-use crate::catalog::{CatalogTable, TableDefinition, undeclared};
+use crate::catalog::{CatalogTable, TableDefinition};
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 
 /// Aggregates whose result depends on the order of their input.
 const ORDER_DEPENDENT: [&str; 5] =
     ["first_value", "last_value", "nth_value", "array_agg", "string_agg"];
-/// The columns that carry the position of a row's line: the values of [`ORDER_COLUMNS`].
-const POSITION: [&str; 3] = ["position of the file", "position by name", "position of the line"];
-const WEIGHT: &str = "weight of the line";
-const COPIES: &str = "copies that stand";
-const LATER_COPIES: &str = "copies from this line on";
+
+/// The names of the internal columns, which no node of the plan has already.
+struct Names {
+    /// The position of a row's line: the values of [`ORDER_COLUMNS`].
+    position: [String; 3],
+    weight: String,
+    /// How many copies of the row stand.
+    copies: String,
+    /// How many insertions of the row there are from this line on.
+    later_copies: String,
+}
+
+impl Names {
+    fn of(plan: &LogicalPlan) -> Self {
+        let (mut schemas, mut nodes) = (Vec::new(), vec![plan]);
+        while let Some(node) = nodes.pop() {
+            schemas.push(node.schema().as_ref());
+            nodes.extend(node.inputs());
+        }
+        let name = |name: &str| internal_name(name, &schemas);
+        Self {
+            position: ["position of the file", "position by name", "position of the line"]
+                .map(name),
+            weight: name("weight of the line"),
+            copies: name("copies that stand"),
+            later_copies: name("copies from this line on"),
+        }
+    }
+
+    /// Returns the position columns of a plan, if it has them.
+    fn position_in(&self, plan: &LogicalPlan) -> Option<Vec<Expr>> {
+        let column = |name: &String| plan.schema().qualified_field_with_unqualified_name(name).ok();
+        self.position.iter().map(|name| column(name).map(Expr::from)).collect()
+    }
+}
 
 /// Orders the input of order-dependent aggregates over changelogs by the position of the lines.
 ///
@@ -75,7 +105,7 @@ pub(super) fn calls_over_changelogs(plan: &LogicalPlan) -> Result<Vec<String>> {
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(aggregate) = node
             && aggregate.aggr_expr.iter().any(needs_order)
-            && with_position(&aggregate.input)?.is_some()
+            && with_position(&aggregate.input, &Names::of(node))?.is_some()
         {
             let calls = aggregate.aggr_expr.iter().filter(|expr| needs_order(expr));
             names.extend(calls.filter_map(call_of).map(|call| call.func.name().to_owned()));
@@ -100,8 +130,10 @@ fn needs_order(expr: &Expr) -> bool {
 
 /// Returns the aggregation with ORDER BY in its calls, if its rows come from a changelog.
 fn ordered(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
-    let Some(input) = with_position(&aggregate.input)? else { return Ok(None) };
-    let order_by: Vec<_> = position(&input)?.into_iter().map(|it| it.sort(true, true)).collect();
+    let names = Names::of(&aggregate.input);
+    let Some(input) = with_position(&aggregate.input, &names)? else { return Ok(None) };
+    let position = names.position_in(&input).into_iter().flatten();
+    let order_by: Vec<_> = position.map(|column| column.sort(true, true)).collect();
     // DataFusion refuses two calls that each need the input sorted in their own way.
     let needs_sort = |call: &AggregateFunction| call.func.order_sensitivity().hard_requires();
     let mut calls = aggregate.aggr_expr.iter().filter_map(call_of);
@@ -119,31 +151,20 @@ fn ordered(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
     Ok(Some(LogicalPlan::Aggregate(ordered)))
 }
 
-fn position(plan: &LogicalPlan) -> Result<Vec<Expr>> {
-    let column = |name: &&str| plan.schema().qualified_field_with_unqualified_name(name);
-    POSITION.iter().map(|name| column(name).map(Expr::from)).collect()
-}
-
-fn has_position(plan: &LogicalPlan) -> bool {
-    POSITION.iter().any(|name| plan.schema().has_column_with_unqualified_name(name))
-}
-
-/// Returns the plan with the [`POSITION`] columns added, if each of its rows comes from a line of a
+/// Returns the plan with the position columns added, if each of its rows comes from a line of a
 /// changelog. A join has the position of its first input that has one.
-fn with_position(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
-    if has_position(plan) {
-        return Ok(None);
-    }
+fn with_position(plan: &LogicalPlan, names: &Names) -> Result<Option<LogicalPlan>> {
     match plan {
         LogicalPlan::TableScan(scan) => {
             let table = CatalogTable::definition_of(&scan.source);
             let has_upserts = table.is_some_and(|table| table.has_upserts());
-            has_upserts.then(|| lines_with_position(plan.clone(), Vec::new())).transpose()
+            has_upserts.then(|| lines_with_position(plan.clone(), Vec::new(), names)).transpose()
         }
-        LogicalPlan::Unnest(_) => standing_rows(plan),
+        LogicalPlan::Unnest(_) => standing_rows(plan, names),
         LogicalPlan::Projection(projection) => {
-            let Some(input) = with_position(&projection.input)? else { return Ok(None) };
-            let columns = [projection.expr.clone(), position(&input)?].concat();
+            let Some(input) = with_position(&projection.input, names)? else { return Ok(None) };
+            let position = names.position_in(&input).into_iter().flatten();
+            let columns = projection.expr.iter().cloned().chain(position);
             LogicalPlanBuilder::from(input).project(columns)?.build().map(Some)
         }
         LogicalPlan::Filter(_)
@@ -151,12 +172,11 @@ fn with_position(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
         | LogicalPlan::Window(_)
         | LogicalPlan::Join(_) => {
             for (index, input) in plan.inputs().into_iter().enumerate() {
-                let Some(input) = with_position(input)? else { continue };
+                let Some(input) = with_position(input, names)? else { continue };
                 let mut inputs: Vec<_> = plan.inputs().into_iter().cloned().collect();
                 inputs[index] = input;
-                return Ok(
-                    Some(plan.with_new_exprs(plan.expressions(), inputs)?).filter(has_position)
-                );
+                let plan = plan.with_new_exprs(plan.expressions(), inputs)?;
+                return Ok(names.position_in(&plan).map(|_| plan));
             }
             Ok(None)
         }
@@ -164,18 +184,19 @@ fn with_position(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     }
 }
 
-/// Adds `more` and the [`POSITION`] columns to a scan that ends with the [`ORDER_COLUMNS`].
-fn lines_with_position(scan: LogicalPlan, more: Vec<Expr>) -> Result<LogicalPlan> {
+/// Adds `more` and the position columns to a scan that ends with the [`ORDER_COLUMNS`].
+fn lines_with_position(scan: LogicalPlan, more: Vec<Expr>, names: &Names) -> Result<LogicalPlan> {
     let columns: Vec<Expr> = scan.schema().iter().map(Expr::from).collect();
     let order = &columns[columns.len() - ORDER_COLUMNS.len()..];
-    let position = order.iter().zip(POSITION).map(|(column, name)| column.clone().alias(name));
+    let position =
+        order.iter().zip(&names.position).map(|(column, name)| column.clone().alias(name));
     let columns = columns.iter().cloned().chain(more).chain(position);
     LogicalPlanBuilder::from(scan).project(columns)?.build()
 }
 
 /// Replaces the plan that repeats each row of a changelog by the sum of its weights. A retraction
 /// removes the oldest copy of its row, so the insertions that stand are the last ones.
-fn standing_rows(copies: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+fn standing_rows(copies: &LogicalPlan, names: &Names) -> Result<Option<LogicalPlan>> {
     // Below the Unnest are a Projection, a Filter and the sum.
     let sum = std::iter::successors(Some(copies), |plan| plan.inputs().pop()).nth(3);
     let Some(LogicalPlan::Aggregate(sum)) = sum else { return Ok(None) };
@@ -186,18 +207,23 @@ fn standing_rows(copies: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let (Some(weight), Some(table)) = (weight, CatalogTable::definition_of(&scan.source)) else {
         return Ok(None);
     };
-    let lines =
-        lines_with_position(ordered_scan(scan, table)?, vec![weight.clone().alias(WEIGHT)])?;
+    let lines = lines_with_position(
+        ordered_scan(scan, table)?,
+        vec![weight.clone().alias(&names.weight)],
+        names,
+    )?;
     let row = &sum.group_expr;
-    let total = Expr::from(WindowFunction::new(sum_udaf(), vec![ident(WEIGHT)]));
-    let newest_first = POSITION.iter().map(|name| ident(*name).sort(false, false)).collect();
-    let later = row_number().partition_by(row.clone()).order_by(newest_first).build()?;
+    let total = Expr::from(WindowFunction::new(sum_udaf(), vec![ident(&names.weight)]));
+    let newest_first = names.position.iter().map(|name| ident(name).sort(false, false)).collect();
+    // Each insertion weighs 1, so the running sum counts them.
+    let later = total.clone().partition_by(row.clone()).order_by(newest_first);
+    let later = later.window_frame(WindowFrame::new(Some(true))).build()?;
     LogicalPlanBuilder::from(lines)
-        .window([total.partition_by(row.clone()).build()?.alias(COPIES)])?
-        .filter(ident(WEIGHT).gt(lit(0_i64)))?
-        .window([later.alias(LATER_COPIES)])?
-        .filter(ident(LATER_COPIES).lt_eq(ident(COPIES)))?
-        .project(row.iter().cloned().chain(POSITION.map(ident)))?
+        .window([total.partition_by(row.clone()).build()?.alias(&names.copies)])?
+        .filter(ident(&names.weight).gt(lit(0_i64)))?
+        .window([later.alias(&names.later_copies)])?
+        .filter(ident(&names.later_copies).lt_eq(ident(&names.copies)))?
+        .project(row.iter().cloned().chain(names.position.iter().map(ident)))?
         .build()
         .map(Some)
 }
@@ -206,9 +232,7 @@ fn standing_rows(copies: &LogicalPlan) -> Result<Option<LogicalPlan>> {
 fn ordered_scan(scan: &TableScan, lines: &TableDefinition) -> Result<LogicalPlan> {
     let mut lines = lines.clone();
     lines.options.insert(CHANGELOG_MODE.to_owned(), "upsert".to_owned());
-    let order =
-        ORDER_COLUMNS.into_iter().zip([DataType::Int64, DataType::Utf8View, DataType::Int64]);
-    lines.columns.extend(order.map(|(name, kind)| undeclared(name, kind)));
+    lines.append_order_columns();
     let source = Arc::new(CatalogTable::new(Arc::new(lines)));
     LogicalPlanBuilder::scan(scan.table_name.clone(), source, None)?.build()
 }
