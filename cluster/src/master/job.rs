@@ -434,7 +434,9 @@ impl Job {
         let waits = seen.waits(state).then(|| "waiting for a worker".to_owned());
         let mut watermarks = late_rows::by_table(seen.tasks.values());
         if state.is_end() {
-            watermarks.iter_mut().for_each(|watermark| watermark.held_by = None);
+            for watermark in &mut watermarks {
+                watermark.held_by = None;
+            }
         }
         client::Job {
             late_rows: progress.late_rows,

@@ -222,15 +222,8 @@ impl ScriptPlanner {
             by_slots,
             adapts,
         };
-        Ok(Planned {
-            session,
-            base: None,
-            steps,
-            timeouts,
-            job_name,
-            settings,
-            again: Arc::new(again),
-        })
+        let again = Arc::new(again);
+        Ok(Planned { session, base: None, steps, timeouts, job_name, settings, again })
     }
 }
 

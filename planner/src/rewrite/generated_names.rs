@@ -12,7 +12,11 @@ fn numbers(plan: &LogicalPlan, prefixes: &[&str]) -> Result<Vec<u32>> {
     let mut found = Vec::new();
     plan.apply_with_subqueries(|node| {
         for (relation, field) in node.schema().iter() {
-            for name in relation.map(|it| it.table()).into_iter().chain([field.name().as_str()]) {
+            for name in relation
+                .map(datafusion::common::TableReference::table)
+                .into_iter()
+                .chain([field.name().as_str()])
+            {
                 let suffixes = prefixes.iter().filter_map(|prefix| name.strip_prefix(prefix));
                 found.extend(suffixes.filter_map(|suffix| suffix.parse::<u32>().ok()));
             }

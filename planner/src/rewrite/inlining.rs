@@ -68,7 +68,7 @@ fn added(expr: &Expr, child: &Expr) -> (usize, usize) {
         (Expr::Case(_), Expr::Case(_) | Expr::Column(_)) => (0, 3),
         (Expr::Case(case), _) => {
             let is_result =
-                case.when_then_expr.iter().any(|(_, then)| std::ptr::eq(&**then, child));
+                case.when_then_expr.iter().any(|(_, then)| std::ptr::eq(&raw const **then, child));
             (usize::from(is_result), 3)
         }
         (Expr::BinaryExpr(outer), Expr::BinaryExpr(inner)) if outer.op == inner.op => (0, 0),

@@ -70,16 +70,12 @@ impl Preparation {
 
     /// Returns where a job starts that has no checkpoint: at a savepoint, or with the first rows.
     async fn beginning(&self) -> Result<Prepared> {
-        Ok(match &self.config.from {
-            Some(path) => {
-                let saved = restore::read_savepoint(&*self.runner.node.files, path).await?;
-                at(restore::savepoint(&self.graph, path, saved)?)
-            }
-            None => {
-                let splits = self.tables.snapshot_during(&self.graph, || self.list_splits());
-                Prepared { splits: splits.await?, ..Prepared::default() }
-            }
-        })
+        if let Some(path) = &self.config.from {
+            let saved = restore::read_savepoint(&*self.runner.node.files, path).await?;
+            return Ok(at(restore::savepoint(&self.graph, path, saved)?));
+        }
+        let splits = self.tables.snapshot_during(&self.graph, || self.list_splits()).await?;
+        Ok(Prepared { splits, ..Prepared::default() })
     }
 
     /// Claims a generation, and leaves the tables as they were at the checkpoint that it goes on from.

@@ -93,14 +93,11 @@ impl ScriptRun {
         config: &JobConfig,
         last: Option<&LastAttempt>,
     ) -> Result<Scalable, Error> {
-        let (graph, scale) = match last {
-            Some(LastAttempt { graph: Some(graph), record, .. }) => {
-                (Arc::clone(graph), record.scale)
-            }
-            _ => {
-                let graph = self.with_stored_ids(number, &plan.graph, config).await?;
-                (Arc::new(graph), Scale::planned(&self.again, &plan.graph))
-            }
+        let (graph, scale) = if let Some(LastAttempt { graph: Some(graph), record, .. }) = last {
+            (Arc::clone(graph), record.scale)
+        } else {
+            let graph = self.with_stored_ids(number, &plan.graph, config).await?;
+            (Arc::new(graph), Scale::planned(&self.again, &plan.graph))
         };
         Ok(Scalable { again: Arc::clone(&self.again), number, graph, scale })
     }

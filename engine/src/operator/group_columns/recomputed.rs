@@ -77,7 +77,7 @@ impl Recomputed {
     }
 
     fn compute(&mut self, id: u32) -> Result<ScalarValue> {
-        if let Some(result) = self.with_kept(id, |kept| kept.evaluate())? {
+        if let Some(result) = self.with_kept(id, datafusion::logical_expr::Accumulator::evaluate)? {
             return Ok(result);
         }
         let rows = self.rows.all(id, self.copies_max())?;

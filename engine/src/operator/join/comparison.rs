@@ -31,13 +31,12 @@ pub(super) struct Comparison {
 impl Comparison {
     /// Recognises a predicate over the left columns followed by the right columns.
     pub(super) fn of(predicate: &PhysicalExprRef, schemas: &[SchemaRef; 2]) -> Option<Self> {
-        let (equalities, needs_null) = match predicate.downcast_ref::<IsNullExpr>() {
-            Some(test) => (test.arg(), true),
-            None => {
-                let [tested, value] = operands_of(predicate, Operator::IsDistinctFrom)?;
-                let value = value.downcast_ref::<Literal>()?.value();
-                (*value == ScalarValue::Boolean(Some(false))).then_some((tested, false))?
-            }
+        let (equalities, needs_null) = if let Some(test) = predicate.downcast_ref::<IsNullExpr>() {
+            (test.arg(), true)
+        } else {
+            let [tested, value] = operands_of(predicate, Operator::IsDistinctFrom)?;
+            let value = value.downcast_ref::<Literal>()?.value();
+            (*value == ScalarValue::Boolean(Some(false))).then_some((tested, false))?
         };
         let mut comparison = Self { needs_null, ..Self::default() };
         let left_columns = schemas[0].fields().len();
