@@ -130,6 +130,10 @@ macro_rules! items {
 }
 
 items! {
+    catalog_and_tables_of_0_2_0_open: "0.2.0/catalog",
+    aggregates_of_0_2_0_resume: "0.2.0/aggregates",
+    sources_and_sinks_of_0_2_0_resume: "0.2.0/tables",
+    checkpoints_and_savepoints_of_0_2_0_restore: "0.2.0/restores",
     catalog_and_tables_of_0_1_0_open: "1dead9b/catalog",
     aggregates_of_0_1_0_resume: "1dead9b/aggregates",
     windows_of_0_1_0_resume: "1dead9b/windows",

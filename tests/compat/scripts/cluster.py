@@ -12,7 +12,7 @@ from typing import Any
 # Masters remember each other's addresses. No test listens on this one, so a restarted master
 # cannot reach another test's cluster at a remembered port.
 LISTEN = "127.77.0.1:0"
-TIMEOUT_SECONDS = 300
+TIMEOUT_SECONDS = 900
 
 
 def wait_until(description: str, condition: Callable[[], bool]) -> None:

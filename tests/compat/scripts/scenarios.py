@@ -293,6 +293,13 @@ TYPED = (
     '"place":{"x":1.5,"y":2},"ts":"2020-01-02 03:04:05.678"}\n{"n":2,"ts":"2020-01-03 00:00:00"}\n'
 )
 
+# Possible since 0.2.0.
+PARTITION_OVERWRITES = """
+INSERT OVERWRITE replaced PARTITION (day = 'day 2') VALUES (200);
+INSERT OVERWRITE replaced /*+ OPTIONS('sink.partition-overwrite-mode' = 'dynamic') */
+VALUES (300, 'a/b'), (301, 'day 3');
+"""
+
 
 class Catalog(Scenario):
     """Tables, views and functions, and tables with long commit logs."""
@@ -310,6 +317,8 @@ class Catalog(Scenario):
         days[11] = "INSERT OVERWRITE replaced VALUES (100, 'day 0'), (101, 'a/b');"
         cluster.sql("".join(numbers + days) + "INSERT INTO zipped VALUES (1, 'é'), (2, NULL)")
         cluster.sql(LOCAL_TABLE + "".join(f"INSERT INTO on_disk VALUES ({n});" for n in range(12)))
+        if cluster.run("--version").split()[-1] != "0.1.0":
+            cluster.sql(PARTITION_OVERWRITES)
         self.has_logs = cluster.has_names
         if self.has_logs:
             self.delete_packed_commits(cluster)
