@@ -78,11 +78,13 @@ async fn a_slow_source_ends_with_the_last_row_that_is_wanted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_select_with_a_limit_ends_and_what_follows_it_runs() {
     let testbed = Testbed::start().await;
+    // Several subtasks would race to deliver the first rows.
+    let in_order = |text: &str| with(script(text), &[("parallelism.default", "1")]);
     let text = counting("") + "SELECT n FROM numbers LIMIT 3 OFFSET 2;";
-    let answer = run(&testbed, script(&text)).await;
+    let answer = run(&testbed, in_order(&text)).await;
     assert_eq!(numbers(&answer), [3, 4, 5]);
     let text = counting("") + "SELECT 2 * n AS n FROM (SELECT n FROM numbers LIMIT 5) WHERE n > 3;";
-    let answer = run(&testbed, script(&text)).await;
+    let answer = run(&testbed, in_order(&text)).await;
     assert_eq!(numbers(&answer), [8, 10], "the first rows are those of the inner query");
     let text = endless("")
         + "SELECT n FROM numbers LIMIT 10; INSERT INTO taken SELECT n FROM numbers LIMIT 2;
