@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use rainstorm_engine::OperatorId;
-use rainstorm_engine::graph::{JobGraph, Node, structural_ids};
-use rainstorm_engine::migration::release_0_1_0;
+use rainstorm_engine::graph::{JobGraph, Node, hash_of, structural_ids};
+use rainstorm_engine::migration::{release_0_1_0, single_node};
 use rainstorm_engine::time::{ClockRef, SystemClock};
 use rainstorm_planner::Planner;
 use rainstorm_planner::script::{Script, Step};
@@ -88,4 +88,35 @@ fn check_all() {
 fn every_pinned_query_has_the_ids_that_each_release_gave_it() {
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(check_all);
     thread.expect("a thread").join().expect("the ids are the pinned ones");
+}
+
+/// The single-node release hashed an operator's line of EXPLAIN. The expressions here are as it printed them.
+#[test]
+fn queries_that_the_single_node_release_planned_differently_have_its_ids() {
+    const TABLE: &str = "CREATE TABLE a (id BIGINT, i AS CAST(id % 11 AS INT), k STRING)
+        WITH ('connector' = 'datagen', 'number-of-rows' = '9');";
+    let clock: ClockRef = Arc::new(SystemClock);
+    for (query, explained) in [
+        (
+            "SELECT k, SUM(id - (i - 1)) FROM a GROUP BY k",
+            "keys [k], [sum(id - CAST(id % 11 AS BIGINT) - 1)]",
+        ),
+        (
+            "SELECT k, SUM(COALESCE(i, 0)) FROM a GROUP BY k",
+            "keys [k], [sum(CASE WHEN CAST(id % 11 AS BIGINT) IS NOT NULL \
+             THEN CAST(id % 11 AS BIGINT) ELSE 0 END)]",
+        ),
+        (
+            "SELECT k, SUM(id / 2) FILTER (WHERE i > 3 AND i < 9) FROM a GROUP BY k",
+            "keys [k], [sum(id / 2) FILTER (WHERE id % 11 > 3 AND id % 11 < 9)]",
+        ),
+        ("SELECT DISTINCT k FROM a", "keys [k], []; at the end"),
+    ] {
+        let text = format!("{TABLE}{query}");
+        let graphs = plan(&Planner::new(&clock), &mut Session::default(), &text, "streaming");
+        let source = hash_of("source a ", []);
+        let stored = OperatorId(hash_of(&format!("GroupAggregate: {explained}"), [source]));
+        let found = single_node::ids(&graphs[0].dataflow(), &[stored].into());
+        assert!(found.contains(&stored), "{query}");
+    }
 }

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
@@ -29,6 +30,8 @@ pub(crate) enum Fate {
 pub(crate) struct LossyStore {
     inner: InMemory,
     fates: Mutex<VecDeque<Fate>>,
+    /// Whether the next listing fails.
+    pub(crate) fails_listing: AtomicBool,
 }
 
 impl LossyStore {
@@ -80,6 +83,10 @@ impl ObjectStore for LossyStore {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        if self.fails_listing.swap(false, Ordering::Relaxed) {
+            let error = Error::Generic { store: "LossyStore", source: "timed out".into() };
+            return Box::pin(stream::iter([Err(error)]));
+        }
         self.inner.list(prefix)
     }
 

@@ -106,6 +106,22 @@ pub(crate) fn check_not_taken_back(graph: &JobGraph, head: &Head, epoch: u64) ->
     Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
 }
 
+/// Checks that a job may start from its own savepoint although its INSERTs changed, so that nothing can be rolled back.
+///
+/// # Errors
+/// `Restore` if rows that it has written since the savepoint would be written again.
+pub(crate) fn check_nothing_repeats(graph: &JobGraph, head: &Head, saved: &Manifest) -> Result<()> {
+    let epoch = saved.checkpoint.epoch;
+    let table = outline::shared_table(&Outline::of(graph), saved);
+    let Some(table) = table.filter(|_| head.last_epoch > epoch) else { return Ok(()) };
+    let reason = format!(
+        "an INSERT or a branch of a UNION was added, removed or moved, so the rows written to {table} since \
+         the savepoint cannot be rolled back and would be written again. Undo the change, write to another \
+         table, or start from the beginning with --fresh"
+    );
+    Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
+}
+
 /// Reads a savepoint of any job.
 ///
 /// # Errors

@@ -163,6 +163,10 @@ impl ScriptRun {
         let Some(held) = store.head().await?.filter(|_| is_own) else { return Ok(None) };
         restore::check_not_taken_back(&graph, &held.head, saved.epoch)?;
         let fits = restore::check(&graph, &held.head, &manifest).is_ok();
+        // A resumed job passed this check when it was submitted.
+        if !fits && !self.is_taken_up {
+            restore::check_nothing_repeats(&graph, &held.head, &manifest)?;
+        }
         Ok(fits.then_some(Epoch(saved.epoch)))
     }
 

@@ -77,3 +77,35 @@ async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use object_store::ObjectStore;
+    use rainstorm_proto::client::ExecuteRequest;
+
+    use super::super::submitted::Submitted;
+    use super::super::testbed::master;
+    use super::*;
+    use crate::job::lossy_store::LossyStore;
+
+    #[tokio::test]
+    async fn a_script_is_resumed_after_a_listing_has_failed() {
+        let store = Arc::new(LossyStore::default());
+        let files: Arc<dyn ObjectStore> = Arc::clone(&store) as _;
+        let text =
+            "CREATE TABLE b (n INT) WITH ('connector' = 'blackhole'); INSERT INTO b VALUES (1);";
+        let (text, job_name) = (text.to_owned(), "copy".to_owned());
+        let request =
+            ExecuteRequest { text, job_name, detached: true, ..ExecuteRequest::default() };
+        Submitted::new("id", &request, [].into()).write(&files, "copy").await.unwrap();
+        let master = master(&Arc::default(), &files).await;
+        store.fails_listing.store(true, Ordering::Relaxed);
+        take_up(Arc::clone(&master.scripts)).await;
+        assert!(!store.fails_listing.load(Ordering::Relaxed));
+        while master.jobs.running_inserts("copy").is_empty() {
+            tokio::task::yield_now().await;
+        }
+    }
+}

@@ -426,6 +426,11 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
     let twice = async { (save().await, save().await) };
     let (first, (from, later)) = tokio::join!(testbed.run(own(1000)), twice);
     assert!(first.finished, "{first:?}");
+    let union =
+        text(1_000_000).replace("FROM numbers;", "FROM numbers UNION ALL SELECT n FROM numbers;");
+    let changed = ExecuteRequest { from: from.clone(), text: union, ..own(1) };
+    let message = testbed.run(changed).await.failed.expect("refused").message;
+    assert!(message.contains("cannot be rolled back"), "{message}");
     let again = testbed.run(ExecuteRequest { from, ..own(1_000_000) }).await;
     assert!(again.finished, "{again:?}");
     let forward = testbed.run(ExecuteRequest { from: later, ..own(1_000_000) }).await;

@@ -44,6 +44,20 @@ pub(crate) fn incompatible_changes(
     changes
 }
 
+/// Returns the title of a table that both the query and the checkpoint's query write.
+pub(crate) fn shared_table(now: &Outline, manifest: &Manifest) -> Option<String> {
+    let before = manifest.query.as_deref().cloned().unwrap_or_else(|| migration::outline(manifest));
+    let is_shared = |sink: &&Part| {
+        // Earlier releases recorded only the names of tables.
+        let is_same = |old: &Part| match manifest.query {
+            Some(_) => old.role == sink.role,
+            None => old.is_sink() && old.title == sink.title,
+        };
+        matches!(sink.role, Role::Sink(Some(_))) && before.0.iter().any(is_same)
+    };
+    now.0.iter().find(is_shared).map(|sink| sink.title.clone())
+}
+
 /// Describes the sources and operators that only one of the queries has.
 fn unmatched(before: &[&Part], now: &[&Part]) -> Vec<String> {
     let lacking = |parts: &[&Part], part: &Part| parts.iter().all(|other| other.id != part.id);
