@@ -84,6 +84,10 @@ SELECT count(*) AS c, count(DISTINCT n) AS d, sum(n) AS s FROM copied;
 
 /// Returns once the program's files hold a second commit of the copy.
 async fn second_commit(directory: &Path) {
+    // Before the script's process has locked the data directory, `fs ls` could lock it first.
+    while !directory.join("rainstorm-data/identity").exists() {
+        tokio::task::yield_now().await;
+    }
     loop {
         let listed = run(directory, &["fs", "ls", "-r", "/copied/_commits"]).await.stdout;
         if listed.lines().count() >= 2 {
