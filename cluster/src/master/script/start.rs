@@ -97,7 +97,10 @@ impl ScriptRun {
             (Arc::clone(graph), record.scale)
         } else {
             let graph = self.with_stored_ids(number, &plan.graph, config).await?;
-            (Arc::new(graph), Scale::planned(&self.again, &plan.graph))
+            let planned = Scale::planned(&self.again, &plan.graph);
+            // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked for from its default.
+            let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);
+            (Arc::new(graph), Scale { asked, ..planned })
         };
         Ok(Scalable { again: Arc::clone(&self.again), number, graph, scale })
     }
