@@ -87,7 +87,7 @@ const FAILING: &[(&str, &str)] = &[
     ("DATE_TRUNC(k, ts)", "must be a literal"),
     ("TIMESTAMPDIFF(DAY, ts, TO_TIMESTAMP_SECONDS(big))", "is no time"),
     ("DIGEST(k, k)", ""),
-    ("GENERATE_SERIES(1, big)", "the array would be too long"),
+    ("GENERATE_SERIES(1, big)", "at most 100000000 are possible"),
     ("ARRAY_SORT(a, k)", ""),
     ("SUBSTRING(k, 1, neg * 5)", "SUBSTRING takes a length from 0, not -5"),
     ("MAP[k, 1, k, 2]", "the map has the key abc twice"),
