@@ -28,5 +28,12 @@ async fn runs_twice(path: std::path::PathBuf) -> Result<(), Failed> {
         expect_equal(&first, &lines.collect::<String>())?;
     }
     let second = place.run(["run", file]).await.success()?;
-    expect_equal(&second, &first)
+    expect_equal(&cells(&second), &cells(&first))
+}
+
+/// Drops the padding of tables: a stream's columns are wider if its first rows are shown before the others are known.
+fn cells(output: &str) -> String {
+    let rows = output.lines().filter(|line| !line.starts_with("--"));
+    let rows = rows.map(|row| row.split_whitespace().collect::<Vec<_>>().join(" "));
+    rows.collect::<Vec<_>>().join("\n")
 }
