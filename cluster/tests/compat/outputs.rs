@@ -104,7 +104,7 @@ const EXITING: &[&str] = &[
     "init --data m1",
 ];
 
-/// Starts a query that never ends, and waits for its first line.
+/// Starts an unbounded query, and waits for its first line.
 async fn endless_query(cluster: &Cluster) -> Child {
     let mut query = cluster.command(&words("run endless.sql --format csv")).spawn().unwrap();
     let mut lines = BufReader::new(query.stdout.as_mut().unwrap()).lines();

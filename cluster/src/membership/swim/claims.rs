@@ -128,7 +128,7 @@ impl Swim {
         self.spread(now, update);
     }
 
-    /// Gives a node up that has been started anew with an incompatible version. Others find
+    /// Declares a node dead that has restarted with an incompatible version. Others find
     /// out for themselves: said of its new start, this would only be denied.
     fn keep_out(
         &mut self,

@@ -143,7 +143,7 @@ pub(super) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     replaced.map(|(file, _)| file.location.clone()).collect()
 }
 
-/// Leaves out of a pack what is no part of the table any more: files that were replaced or taken back,
+/// Leaves out of a pack what the table no longer has: files that were replaced or rolled back,
 /// and commits without any, unless they are their author's last.
 pub(super) fn without_effectless(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
     let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
