@@ -7,9 +7,10 @@ use arrow::datatypes::Schema;
 use datafusion::error::DataFusionError;
 use datafusion::physical_expr::PhysicalExpr;
 
-use crate::batch::TARGET_BATCH_ROWS;
-use crate::format::PARQUET_STORE;
 use crate::wording::{ComputeFailure, reason, written_sql};
+
+/// The store name of an `object_store` error that reports a malformed Parquet file.
+pub(crate) const PARQUET_STORE: &str = "parquet";
 
 /// The result of an engine call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -171,9 +172,9 @@ impl Error {
         let text = panic.downcast_ref::<&str>().copied();
         let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
         match text {
-            Some(text) if text.contains("offset overflow") => Self::Invalid(format!(
-                "a column of texts takes more than 2 GB in {TARGET_BATCH_ROWS} rows"
-            )),
+            Some(text) if text.contains("offset overflow") => {
+                Self::Invalid("a string column exceeds the limit of 2 GB per batch".to_owned())
+            }
             text => Self::Internal(format!("{who} panicked: {}", text.unwrap_or("no message"))),
         }
     }
@@ -264,7 +265,7 @@ mod tests {
         assert_eq!(told(Box::new("why".to_owned())), "internal error: a task panicked: why");
         assert_eq!(told(Box::new(7)), "internal error: a task panicked: no message");
         let told = told(Box::new("byte array offset overflow"));
-        assert_eq!(told, "a column of texts takes more than 2 GB in 8192 rows");
+        assert_eq!(told, "a string column exceeds the limit of 2 GB per batch");
     }
 
     #[test]

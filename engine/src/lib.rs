@@ -30,6 +30,8 @@
 pub mod batch;
 pub mod batch_query;
 mod blocking;
+mod cancellation;
+mod compat;
 pub mod connector;
 mod error;
 pub mod escape;
@@ -37,23 +39,23 @@ pub mod format;
 pub mod function;
 pub mod graph;
 pub mod hash;
-pub mod held;
 mod ids;
-mod map_entries;
 pub mod memory;
 pub mod migration;
 mod opaque;
 pub mod operator;
-mod row_kind;
 pub mod state;
 pub mod storage;
 pub mod task;
 pub mod time;
-pub mod views;
 pub mod wording;
+mod work;
 
+pub use crate::compat::{held, views};
+pub use batch::{RowKind, row_kinds};
 pub use blocking::spawn_blocking;
 pub use error::{Error, ErrorKind, Result};
 pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
 pub use opaque::Opaque;
-pub use row_kind::{RowKind, row_kinds};
+
+use batch::{self as row_kind, map_entries};

@@ -4,14 +4,13 @@
 //! does. So a cancelled query fails at its next check: after each batch of each operator, and each
 //! time a join evaluates its filter, since a join can probe for minutes without emitting a batch.
 
-use std::cell::OnceCell;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Schema};
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::{ColumnarValue, JoinType};
 use datafusion::physical_expr::PhysicalExpr;
@@ -25,25 +24,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
-use crate::Error;
-
-thread_local! {
-    /// The token of the query that owns this thread.
-    static OWNER: OnceCell<CancellationToken> = const { OnceCell::new() };
-}
-
-/// Makes [`check_cancelled`] read this token for the rest of the current thread's life.
-pub(super) fn own_thread(cancelled: &CancellationToken) {
-    OWNER.with(|owner| {
-        owner.get_or_init(|| cancelled.clone());
-    });
-}
-
-/// Fails on a thread of a cancelled batch query. It is for functions with long loops, which DataFusion
-/// calls without any context.
-pub(crate) fn check_cancelled() -> Result<()> {
-    OWNER.with(|owner| owner.get().map_or(Ok(()), check))
-}
+use crate::cancellation::check;
 
 /// Adds a check after each batch of `rows`.
 pub(super) fn checked_rows(
@@ -78,13 +59,6 @@ pub(super) fn checked_join(
     let always = || JoinFilter::new(lit(true), Vec::new(), Arc::new(Schema::empty()));
     let filter = join.filter().cloned().or_else(|| (!emits_matches).then(always));
     join.builder().with_filter(filter.as_ref().map(checked)).build_exec()
-}
-
-fn check(cancelled: &CancellationToken) -> Result<()> {
-    if cancelled.is_cancelled() {
-        return Err(DataFusionError::External(Box::new(Error::Cancelled)));
-    }
-    Ok(())
 }
 
 /// A predicate that fails once its query is cancelled.
@@ -147,6 +121,7 @@ mod tests {
     use datafusion::prelude::{SessionConfig, SessionContext};
 
     use super::*;
+    use crate::Error;
 
     /// Runs a query over 100 equal numbers with checks in its joins only.
     async fn count_rows(sql: &str, cancelled: &CancellationToken) -> Result<usize> {

@@ -29,7 +29,7 @@ use datafusion::physical_plan::{
 };
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use crate::held::row_bytes;
+use crate::batch::size::row_bytes;
 use crate::operator::MatchCounts;
 
 /// Replaces such joins by [`CountingJoin`]. It has to run before the sides of joins are swapped.
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
     use crate::batch::Batch;
     use crate::operator::testing::{oracle, table, text};
-    use crate::operator::work;
+    use crate::work;
 
     /// Runs a query of the table `input` with the rule, on the current thread.
     fn counted(input: &RecordBatch, sql: &str) -> Vec<String> {

@@ -44,13 +44,13 @@ use datafusion::prelude::{SessionConfig, SessionContext};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::cancel::check_cancelled;
 use self::memory::BudgetPool;
 use self::order::shows_order;
 pub use self::source::source_of;
 pub use self::table::BatchTable;
 use self::threads::QueryThreads;
 use crate::Error;
+pub(crate) use crate::cancellation::check_cancelled;
 use crate::connector::ConnectorContext;
 use crate::function::{at, is_current_time};
 use crate::graph::{BatchQuery, SourceSpec};

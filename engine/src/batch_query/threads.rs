@@ -18,8 +18,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
-use super::cancel::own_thread;
 use crate::Error;
+use crate::cancellation::own_thread;
 use crate::graph::BatchQuery;
 
 /// The stack of a thread, since plans are walked recursively. Only its used part takes memory, but all

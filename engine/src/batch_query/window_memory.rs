@@ -20,7 +20,7 @@ use datafusion::physical_plan::{
 };
 use futures::{Stream, StreamExt};
 
-use crate::held::row_bytes;
+use crate::batch::size::row_bytes;
 
 /// The name by which memory is asked for.
 pub(super) const CONSUMER: &str = "Window";

@@ -4,10 +4,11 @@ use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExprRef;
 
+use super::OperatorNode;
 use super::check::check_columns;
+use super::explain::terse;
 use super::fields::variants;
-use super::words::terse;
-use super::{OperatorNode, canonical};
+use super::identity::canonical;
 use crate::Result;
 use crate::wording::expression_sql;
 

@@ -4,10 +4,10 @@ use arrow::datatypes::Schema;
 use datafusion::logical_expr::AggregateUDF;
 
 use super::check::check_columns;
+use super::explain::{list, terse};
 use super::fields::fields;
-use super::words::{list, terse};
 use super::{AggregateCall, JobGraph, SinkTarget};
-use crate::connector::filesystem::CHANGELOG_MODE;
+use crate::graph::CHANGELOG_MODE_OPTION;
 use crate::{Result, StageId};
 
 /// One column that rows are sorted by.
@@ -70,7 +70,7 @@ impl JobGraph {
         }
         let goes_by_it = |sink: &super::SinkSpec| match &sink.target {
             SinkTarget::Client => true,
-            SinkTarget::Connector { options, .. } => options.contains_key(CHANGELOG_MODE),
+            SinkTarget::Connector { options, .. } => options.contains_key(CHANGELOG_MODE_OPTION),
         };
         stage.sink.as_ref().is_some_and(goes_by_it)
             || self.outputs(id).any(|edge| self.shows_order(edge.to))

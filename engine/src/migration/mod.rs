@@ -14,6 +14,7 @@ use std::ops::Range;
 use arrow::array::RecordBatch;
 
 use crate::graph::OperatorNode;
+use crate::state::StateUpgrade;
 use crate::{Error, Result};
 
 /// Converts the rows of one state table from one version to the next.
@@ -44,27 +45,22 @@ impl Upgrader {
         Self { operator: operator.clone(), key_group_count }
     }
 
-    /// Tells whether there are steps from the start of `versions` to its end.
-    pub(crate) fn upgrades(table: &str, mut versions: Range<u16>) -> bool {
-        !versions.is_empty() && versions.all(|from| step(table, from).is_some())
-    }
-
-    /// Applies these steps.
-    pub(crate) fn upgrade(
-        &self,
-        table: &str,
-        versions: Range<u16>,
-        rows: RecordBatch,
-    ) -> Result<RecordBatch> {
-        let mut steps = versions.filter_map(|from| step(table, from));
-        steps.try_fold(rows, |rows, step| (step.apply)(self, &rows))
-    }
-
     fn failed(&self, reason: impl std::fmt::Display) -> Error {
         Error::Restore {
             what: self.operator.spec.facts().name.to_owned(),
             reason: format!("its state from an earlier release cannot be converted: {reason}"),
         }
+    }
+}
+
+impl StateUpgrade for Upgrader {
+    fn upgrades(&self, table: &str, mut versions: Range<u16>) -> bool {
+        !versions.is_empty() && versions.all(|from| step(table, from).is_some())
+    }
+
+    fn upgrade(&self, table: &str, versions: Range<u16>, rows: RecordBatch) -> Result<RecordBatch> {
+        let mut steps = versions.filter_map(|from| step(table, from));
+        steps.try_fold(rows, |rows, step| (step.apply)(self, &rows))
     }
 }
 

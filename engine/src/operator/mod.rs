@@ -5,43 +5,14 @@
 
 mod aggregate;
 mod build;
-mod changelog_encode;
-mod changelog_join;
-mod changelog_session;
-mod filter;
-mod group_aggregate;
-mod group_changes;
-mod group_columns;
-mod group_status;
-mod interval_join;
 mod join;
-mod lateness;
-mod limit;
-mod local_window_aggregate;
-mod lookup_join;
-mod materialize;
-mod ordered_groups;
-mod over_aggregate;
-mod partial_groups;
-mod passed;
-mod project;
-mod running_aggregate;
-mod session_assign;
-mod sort;
-mod split;
+mod late_rows;
+mod over;
+mod rank;
+mod stateless;
 #[cfg(test)]
 pub(crate) mod testing;
-mod time_buffer;
-mod top_n;
-mod transform;
-mod unnest;
 mod window;
-mod window_aggregate;
-mod window_assign;
-mod window_clock;
-mod window_join;
-mod window_slices;
-pub(crate) mod work;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -50,14 +21,15 @@ use std::time::Duration;
 
 use crate::Result;
 use crate::batch::Batch;
+pub(crate) use crate::batch::columns::milliseconds;
 use crate::memory::{Hold, MemoryBudget};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
+pub(crate) use crate::work;
+pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub use build::build;
-pub(crate) use group_columns::exact_sum_bytes;
-pub(crate) use join::match_counts::MatchCounts;
-pub use split::split_window_aggregates;
-pub(crate) use window::milliseconds;
+pub(crate) use join::probe::match_counts::MatchCounts;
+pub use window::two_phase::split_window_aggregates;
 
 /// The [timer](Operator::next_timer) of an operator that has put work off. Until that is done it gets further rows only
 /// where a barrier is behind them.

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::wire::wire;
+use super::exchange::wire::wire;
 use super::{ClientSink, Task, TaskCommand, TaskEvent, TaskId, TaskMetrics, run, share_splits};
 use crate::batch::Batch;
 use crate::batch_query::source_of;

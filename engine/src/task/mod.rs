@@ -4,25 +4,14 @@
 //! what comes out. It never blocks a thread: where an output is full it waits without holding
 //! the core. All tasks run on a runtime of their own, apart from the one that serves the network.
 
-mod batch_watermark;
 mod chain;
-mod channel;
-mod gate;
-mod indexed;
-mod inlet;
+mod exchange;
+mod input;
 mod local;
-mod meter;
 mod metrics;
-mod outlet;
 mod output;
-mod pool;
 mod run;
-mod shared_split;
 mod source;
-mod split;
-mod stopwatch;
-mod watermark_splits;
-mod wire;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,15 +25,15 @@ use crate::graph::JobGraph;
 use crate::memory::MemoryBudget;
 use crate::state::{StateTable, TaskSnapshot};
 use crate::time::Watermark;
-pub use channel::{Receiver, Sender, channel};
+pub use exchange::channel::{Receiver, Sender, channel};
+pub use exchange::wire::{CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire};
 pub use local::{run_local, run_local_to};
-pub use meter::{Flow, Meter};
 pub use metrics::TaskMetrics;
-pub use pool::{SplitPool, share_splits};
+pub use metrics::meter::{Flow, Meter};
+pub use metrics::stopwatch::{Activity, Stopwatch};
 pub use run::run;
-pub use stopwatch::{Activity, Stopwatch};
-pub use watermark_splits::{SplitWatermark, WatermarkSplits};
-pub use wire::{CHANNEL_BYTES, ChannelId, RemoteEnd, TaskChannels, channels_of, wire};
+pub use source::pool::{SplitPool, share_splits};
+pub use source::watermark_splits::{SplitWatermark, WatermarkSplits};
 
 use crate::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Result, StageId};
 

@@ -1,491 +1,223 @@
-//! The outputs of a task: which row goes to which receiver, and when.
-//!
-//! Rows that get scattered are gathered per receiver to batches of [`TARGET_BATCH_ROWS`] and sent
-//! earlier when the receiver has nothing to do, after the buffer timeout, before a barrier and at
-//! the end. A watermark is sent once the rows that came before it have been, and does not force
-//! them out by itself.
+//! Where a task's rows go: over its edges, into a table, or to a client.
 
-use std::sync::Arc;
+use arrow::array::Array;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
-use arrow::compute::BatchCoalescer;
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-
-use super::{Message, OutputChannels, Sender};
-use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::graph::{ChangelogMode, Edge, Partitioning};
-use crate::hash::{hash_columns, key_group, subtask_of};
-use crate::held::row_bytes;
+use super::exchange::writer::{Control, EdgeWriter, FlushWhen};
+use super::{ClientSink, Task};
+use crate::batch::Batch;
+use crate::connector::{self, Committable, SinkWriter};
+use crate::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
+use crate::memory::Holding;
 use crate::time::{Instant, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// Batches of at least this many rows are not copied together with others.
-const LARGE_BATCH_ROWS: usize = TARGET_BATCH_ROWS / 4;
-
-/// One output edge of a task.
-pub(crate) struct EdgeWriter {
-    partitioning: Partitioning,
-    key_group_count: u16,
-    receivers: Vec<Receiver>,
-    /// The next receiver for round robin.
-    turn: usize,
-    hashes: Vec<u64>,
-    /// Row numbers by receiver, kept to reuse their memory.
-    indices: Vec<Vec<u32>>,
+/// Writes into a table and keeps nulls out of its NOT NULL columns.
+pub(crate) struct TableWriter {
+    table: String,
+    writer: Box<dyn SinkWriter>,
+    /// Index and name of the columns that take no nulls.
+    not_null: Vec<(usize, String)>,
+    watermark: Watermark,
+    /// Whether nothing comes for now: then the watermark tells nothing about time.
+    is_idle: bool,
 }
 
-struct Receiver {
-    sender: Sender,
-    gather: Gather,
-    /// Since when rows or a watermark wait to be sent.
-    waiting_since: Option<Instant>,
-    /// A watermark and the number of rows that have to be sent before it.
-    marked: Option<(Watermark, usize)>,
-    /// A later watermark than the marked one.
-    latest: Option<Watermark>,
+impl TableWriter {
+    pub(crate) fn new(spec: &SinkSpec, writer: Box<dyn SinkWriter>) -> Self {
+        let columns = spec.schema.fields().iter().enumerate();
+        let not_null = columns.filter(|(_, field)| !field.is_nullable());
+        let not_null = not_null.map(|(index, field)| (index, field.name().clone())).collect();
+        let (watermark, is_idle) = (Watermark::MIN, false);
+        Self { table: spec.table.clone(), writer, not_null, watermark, is_idle }
+    }
+
+    async fn write(&mut self, batch: Batch) -> Result<()> {
+        let mut not_null = self.not_null.iter();
+        let first_null =
+            |index: usize| batch.column(index).nulls()?.iter().position(|valid| !valid);
+        if let Some((row, name)) =
+            not_null.find_map(|(index, name)| Some((first_null(*index)?, name)))
+        {
+            let row = row_text(&batch, row);
+            return Err(Error::MalformedRow {
+                location: format!("insert into table '{}'", self.table),
+                reason: format!(
+                    "column '{name}' is NOT NULL, and the query gives it a NULL in row ({row})"
+                ),
+            });
+        }
+        self.is_idle = false;
+        self.writer.write(batch).await
+    }
+
+    fn rise(&mut self, watermark: Watermark) {
+        self.watermark = watermark;
+        self.is_idle = false;
+    }
 }
 
-impl EdgeWriter {
-    /// With `wants_hashes` rows that are scattered carry their hashes along, as far as they stay in this process.
-    pub(crate) fn new(
-        edge: &Edge,
-        channels: OutputChannels,
-        key_group_count: u16,
-        wants_hashes: bool,
-    ) -> Self {
-        let hashed = match &edge.partitioning {
-            Partitioning::Hash(keys) if wants_hashes && channels.senders.len() > 1 => &keys[..],
-            _ => &[],
+/// Writes a row for a message, with the beginning of each value.
+fn row_text(batch: &Batch, row: usize) -> String {
+    let options = FormatOptions::new().with_null("NULL");
+    let value = |column| {
+        let text = ArrayFormatter::try_new(column, &options).map(|it| it.value(row).to_string());
+        format!("{:.40}", text.unwrap_or_default())
+    };
+    batch
+        .rows()
+        .columns()
+        .iter()
+        .map(|column| value(column.as_ref()))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+/// The end of a task's chain.
+pub(crate) enum Outlet {
+    /// To other tasks; without edges rows are dropped.
+    Edges(Vec<EdgeWriter>),
+    /// Into a table.
+    Table(TableWriter),
+    /// To the client that runs the query.
+    Client(Box<dyn ClientSink>),
+}
+
+impl Outlet {
+    /// Opens the end of the chain of a task of `stage`.
+    pub(crate) async fn open(task: &mut Task, stage: &Stage) -> Result<Self> {
+        let Some(spec) = &stage.sink else {
+            let (outputs, graph) = (std::mem::take(&mut task.outputs), &task.graph);
+            let edges = outputs.into_iter().map(|channels| {
+                let edge = &graph.edges[channels.edge];
+                // Other operators leave rows out before they hash them.
+                let first = graph.stage(edge.to).chain.first().map(|operator| &operator.spec);
+                let wants_hashes = matches!(first, Some(OperatorSpec::GroupAggregate(_)));
+                EdgeWriter::new(edge, channels, graph.settings.key_groups, wants_hashes)
+            });
+            return Ok(Self::Edges(edges.collect()));
         };
-        let receivers = channels
-            .senders
-            .into_iter()
-            .map(|sender| Receiver {
-                sender,
-                gather: Gather::new(&edge.schema, edge.changelog, hashed),
-                waiting_since: None,
-                marked: None,
-                latest: None,
-            })
-            .collect::<Vec<_>>();
-        Self {
-            partitioning: edge.partitioning.clone(),
-            key_group_count,
-            indices: vec![Vec::new(); receivers.len()],
-            receivers,
-            turn: 0,
-            hashes: Vec::new(),
+        match &spec.target {
+            SinkTarget::Connector { .. } => {
+                let sink = connector::sink(spec, &task.connectors)?;
+                let attempt =
+                    format!("{}-{}-{}-{}", task.job, task.generation, task.attempt, stage.id);
+                let mut writer = sink.writer(task.id.subtask, &attempt).await?;
+                // A quarter of the budget, should all subtasks be on this worker.
+                writer.limit_memory(task.memory.limit_bytes() / 4 / stage.parallelism);
+                Ok(Self::Table(TableWriter::new(spec, writer)))
+            }
+            SinkTarget::Client => {
+                let client = task.client.take().ok_or_else(|| {
+                    Error::Internal("a stage that ends at a client has none".to_owned())
+                })?;
+                Ok(Self::Client(client))
+            }
         }
     }
 
-    /// Divides a batch among the receivers and sends what has filled up.
-    ///
-    /// # Errors
-    /// `Closed` where a receiver is gone.
-    pub(crate) async fn write(&mut self, batch: &Batch, now: Instant) -> Result<()> {
-        match &self.partitioning {
-            Partitioning::Broadcast => {
-                for receiver in &mut self.receivers {
-                    receiver.push(batch.clone(), now)?;
+    /// Hands on what the chain has emitted.
+    pub(crate) async fn write(&mut self, batch: Batch, now: Instant) -> Result<()> {
+        match self {
+            Self::Table(table) => table.write(batch).await,
+            Self::Client(client) => client.send(batch).await,
+            Self::Edges(edges) => {
+                for edge in edges {
+                    edge.write(&batch, now).await?;
                 }
-            }
-            Partitioning::Hash(keys) if self.receivers.len() > 1 => {
-                let keys =
-                    keys.iter().map(|key| Arc::clone(batch.column(*key))).collect::<Vec<_>>();
-                self.scatter(batch, &keys, now)?;
-            }
-            _ => {
-                let turn = self.turn;
-                self.turn = (turn + 1) % self.receivers.len();
-                self.receivers[turn].push(batch.clone(), now)?;
+                Ok(())
             }
         }
-        for receiver in &mut self.receivers {
-            receiver.send_completed().await?;
-        }
-        Ok(())
     }
 
-    /// Takes a watermark, which is sent after the rows before it.
-    ///
-    /// # Errors
-    /// `Closed` where a receiver is gone.
     pub(crate) async fn watermark(&mut self, watermark: Watermark, now: Instant) -> Result<()> {
-        for receiver in &mut self.receivers {
-            receiver.watermark(watermark, now);
-            receiver.send_completed().await?;
+        if let Self::Table(table) = self {
+            table.rise(watermark);
+        }
+        for edge in self.edges() {
+            edge.watermark(watermark, now).await?;
         }
         Ok(())
     }
 
-    /// Sends everything that waits where `when` says so of the receiver's state.
-    ///
-    /// # Errors
-    /// `Closed` where a receiver is gone.
+    /// Sends what waits on the edges; see [`FlushWhen`].
     pub(crate) async fn flush(&mut self, when: FlushWhen) -> Result<()> {
-        for receiver in &mut self.receivers {
-            let due = match when {
-                FlushWhen::Drained => {
-                    receiver.waiting_since.is_some() && receiver.sender.is_drained()
-                }
-                FlushWhen::WaitingSince(limit) => {
-                    receiver.waiting_since.is_some_and(|since| since <= limit)
-                }
-            };
-            if due {
-                receiver.flush().await?;
-            }
+        for edge in self.edges() {
+            edge.flush(when).await?;
         }
         Ok(())
     }
 
-    /// Sends a message to all receivers after everything that waits.
-    ///
-    /// # Errors
-    /// `Closed` where a receiver is gone.
-    pub(crate) async fn broadcast(&mut self, message: &Control) -> Result<()> {
-        for receiver in &mut self.receivers {
-            receiver.flush().await?;
-            receiver.sender.send(message.to_message()).await?;
+    /// Shows what a table's sink has gathered, since nothing more comes for now.
+    pub(crate) async fn show(&mut self) -> Result<()> {
+        match self {
+            Self::Table(table) => table.writer.flush().await,
+            Self::Edges(_) | Self::Client(_) => Ok(()),
+        }
+    }
+
+    pub(crate) async fn idle(&mut self) -> Result<()> {
+        if let Self::Table(table) = self {
+            table.is_idle = true;
+        }
+        for edge in self.edges() {
+            edge.broadcast(&Control::Idle).await?;
         }
         Ok(())
+    }
+
+    /// Passes a barrier on and returns what the sink has made ready for its checkpoint.
+    pub(crate) async fn barrier(&mut self, epoch: Epoch) -> Result<Vec<Committable>> {
+        for edge in self.edges() {
+            edge.broadcast(&Control::Barrier(epoch)).await?;
+        }
+        self.prepare(epoch).await
+    }
+
+    /// Says that nothing follows and returns what the sink has made ready since the last barrier.
+    pub(crate) async fn end(&mut self, epoch: Epoch) -> Result<Vec<Committable>> {
+        for edge in self.edges() {
+            edge.broadcast(&Control::End).await?;
+        }
+        if let Self::Table(table) = self {
+            table.rise(Watermark::MAX);
+        }
+        self.prepare(epoch).await
     }
 
     /// Returns since when something waits to be sent.
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
-        self.receivers.iter().filter_map(|receiver| receiver.waiting_since).min()
-    }
-
-    /// Returns the bytes of the rows that are being gathered and of those that wait to leave the
-    /// process, which no receiver here counts.
-    pub(crate) fn memory_bytes(&self) -> usize {
-        let bytes =
-            |receiver: &Receiver| receiver.gather.bytes_waiting + receiver.sender.leaving_bytes();
-        self.receivers.iter().map(bytes).sum()
-    }
-
-    fn scatter(&mut self, batch: &Batch, keys: &[ArrayRef], now: Instant) -> Result<()> {
-        if keys.is_empty() {
-            return self.receivers[0].push(batch.clone(), now);
-        }
-        hash_columns(keys, &mut self.hashes)?;
-        self.indices.iter_mut().for_each(Vec::clear);
-        let (count, groups) = (self.receivers.len(), self.key_group_count);
-        for (row, hash) in self.hashes.iter().enumerate() {
-            let subtask = subtask_of(key_group(*hash, groups), count, groups);
-            self.indices[subtask].push(row as u32);
-        }
-        for (receiver, indices) in self.receivers.iter_mut().zip(&self.indices) {
-            let mut part = match indices.len() {
-                0 => continue,
-                all if all == batch.num_rows() => batch.clone(),
-                _ => batch.take(&UInt32Array::from(indices.clone()))?,
-            };
-            if !receiver.gather.hashed.is_empty() {
-                let hashes: Vec<_> = indices.iter().map(|row| self.hashes[*row as usize]).collect();
-                part = part.with_hashes(&receiver.gather.hashed, hashes.into());
-            }
-            receiver.push(part, now)?;
-        }
-        Ok(())
-    }
-}
-
-/// Which receivers are flushed.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum FlushWhen {
-    /// Those that have taken everything that was sent.
-    Drained,
-    /// Those for which something has waited since then or longer.
-    WaitingSince(Instant),
-}
-
-/// What is sent to all receivers alike.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Control {
-    /// See [`Message::Idle`].
-    Idle,
-    /// See [`Message::Barrier`].
-    Barrier(Epoch),
-    /// See [`Message::End`].
-    End,
-}
-
-impl Control {
-    fn to_message(self) -> Message {
         match self {
-            Self::Idle => Message::Idle,
-            Self::Barrier(epoch) => Message::Barrier(epoch),
-            Self::End => Message::End,
-        }
-    }
-}
-
-impl Receiver {
-    fn push(&mut self, batch: Batch, now: Instant) -> Result<()> {
-        self.waiting_since.get_or_insert(now);
-        self.gather.push(batch)
-    }
-
-    fn watermark(&mut self, watermark: Watermark, now: Instant) {
-        self.waiting_since.get_or_insert(now);
-        match self.marked {
-            None => self.marked = Some((watermark, self.gather.waiting_rows())),
-            Some(_) => self.latest = Some(watermark),
+            Self::Edges(edges) => edges.iter().filter_map(EdgeWriter::waiting_since).min(),
+            Self::Table(_) | Self::Client(_) => None,
         }
     }
 
-    /// Sends the batches that are full, and the watermark once what came before it has gone.
-    async fn send_completed(&mut self) -> Result<()> {
-        while let Some(batch) = self.gather.next_completed()? {
-            self.send_batch(batch).await?;
-        }
-        self.send_reached_watermark().await?;
-        if self.gather.waiting_rows() == 0 && self.marked.is_none() {
-            self.waiting_since = None;
-        }
-        Ok(())
-    }
-
-    async fn send_batch(&mut self, batch: Batch) -> Result<()> {
-        let rows = batch.num_rows();
-        if let Some((_, before)) = &mut self.marked {
-            // A batch may hold rows from before and after the watermark: it goes after both.
-            *before = before.saturating_sub(rows);
-        }
-        self.sender.send(Message::Data(batch)).await
-    }
-
-    async fn send_reached_watermark(&mut self) -> Result<()> {
-        while let Some((watermark, 0)) = self.marked {
-            self.sender.send(Message::Watermark(watermark)).await?;
-            self.marked = self.latest.take().map(|latest| (latest, self.gather.waiting_rows()));
-        }
-        Ok(())
-    }
-
-    async fn flush(&mut self) -> Result<()> {
-        self.gather.finish()?;
-        self.send_completed().await
-    }
-}
-
-/// Gathers rows for one receiver to batches of the target size.
-struct Gather {
-    coalescer: BatchCoalescer,
-    weighted: bool,
-    /// The columns whose hashes go with the rows, if any.
-    hashed: Vec<usize>,
-    rows_waiting: usize,
-    bytes_waiting: usize,
-    schema: SchemaRef,
-}
-
-impl Gather {
-    fn new(schema: &SchemaRef, changelog: ChangelogMode, hashed: &[usize]) -> Self {
-        let weighted = changelog == ChangelogMode::Retract;
-        let mut fields = schema.fields().to_vec();
-        if weighted {
-            fields.push(Arc::new(Field::new("__weight", DataType::Int8, false)));
-        }
-        if !hashed.is_empty() {
-            fields.push(Arc::new(Field::new("__hash", DataType::UInt64, false)));
-        }
-        let coalescer = BatchCoalescer::new(Arc::new(Schema::new(fields)), TARGET_BATCH_ROWS)
-            .with_biggest_coalesce_batch_size(Some(LARGE_BATCH_ROWS));
-        let schema = Arc::clone(schema);
-        Self {
-            coalescer,
-            weighted,
-            hashed: hashed.to_vec(),
-            rows_waiting: 0,
-            bytes_waiting: 0,
-            schema,
+    /// Returns an estimate of the bytes that wait here to be sent or written, and what they are
+    /// called.
+    pub(crate) fn memory(&self) -> Holding {
+        match self {
+            Self::Edges(edges) => ("Exchange", edges.iter().map(EdgeWriter::memory_bytes).sum()),
+            Self::Table(table) => ("Sink", table.writer.memory_bytes()),
+            // A few batches wait for the client at most.
+            Self::Client(_) => ("Client", 0),
         }
     }
 
-    fn waiting_rows(&self) -> usize {
-        self.rows_waiting
-    }
-
-    fn push(&mut self, batch: Batch) -> Result<()> {
-        let num_rows = batch.num_rows();
-        let hashes = batch.hashes_of(&self.hashed).cloned();
-        let (rows, weights) = batch.into_parts();
-        let mut columns = rows.columns().to_vec();
-        if self.weighted {
-            let weights = weights.unwrap_or_else(|| vec![1; num_rows].into());
-            columns.push(Arc::new(weights));
-        } else if weights.is_some() {
-            return Err(Error::Internal("weights on an append-only edge".to_owned()));
-        }
-        columns.extend(hashes.map(|hashes| Arc::new(hashes) as ArrayRef));
-        let rows = with_columns(&self.coalescer.schema(), columns, num_rows)?;
-        self.rows_waiting += num_rows;
-        self.bytes_waiting += row_bytes(&rows);
-        self.coalescer.push_batch(rows).map_err(|error| Error::compute("gather rows", error))
-    }
-
-    fn finish(&mut self) -> Result<()> {
-        self.coalescer.finish_buffered_batch().map_err(|error| Error::compute("gather rows", error))
-    }
-
-    fn next_completed(&mut self) -> Result<Option<Batch>> {
-        let Some(rows) = self.coalescer.next_completed_batch() else { return Ok(None) };
-        let num_rows = rows.num_rows();
-        let left = self.rows_waiting - num_rows;
-        // An estimate, as if all rows were alike.
-        self.bytes_waiting = (self.bytes_waiting / self.rows_waiting.max(1)) * left;
-        self.rows_waiting = left;
-        let (_, mut columns, _) = rows.into_parts();
-        // There is room for a whole batch, and a mebibyte for each column of texts: whoever keeps the rows would keep that.
-        columns.iter_mut().for_each(Array::shrink_to_fit);
-        let hashes = columns.pop_if(|_| !self.hashed.is_empty());
-        let weights = columns.pop_if(|_| self.weighted);
-        let rows = with_columns(&self.schema, columns, num_rows)?;
-        let batch = match weights {
-            Some(weights) => Batch::changes(rows, weights.as_primitive().clone())?,
-            None => Batch::insert(rows),
-        };
-        Ok(Some(match hashes {
-            Some(hashes) => batch.with_hashes(&self.hashed, hashes.as_primitive().clone()),
-            None => batch,
-        }))
-    }
-}
-
-/// Makes a batch of `num_rows` rows, which may have no columns.
-fn with_columns(
-    schema: &SchemaRef,
-    columns: Vec<ArrayRef>,
-    num_rows: usize,
-) -> Result<RecordBatch> {
-    let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(num_rows));
-    RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
-        .map_err(|error| Error::compute("put an exchange's columns together", error))
-}
-
-#[cfg(test)]
-mod tests {
-    use arrow::array::{Int64Array, StringViewArray};
-
-    use super::*;
-    use crate::StageId;
-    use crate::held::held_bytes;
-    use crate::task::{Receiver as ChannelReceiver, channel};
-
-    const NOW: Instant = Instant::from_millis(0);
-
-    fn writer(partitioning: Partitioning, receivers: usize) -> (EdgeWriter, Vec<ChannelReceiver>) {
-        let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
-        let edge = Edge {
-            from: StageId(0),
-            to: StageId(1),
-            port: 0,
-            partitioning,
-            schema,
-            changelog: ChangelogMode::AppendOnly,
-        };
-        let (senders, ends) = (0..receivers).map(|_| channel(1 << 24)).unzip();
-        (EdgeWriter::new(&edge, OutputChannels { edge: 0, senders }, 256, true), ends)
-    }
-
-    fn rows(values: impl IntoIterator<Item = i64>) -> Batch {
-        let column: ArrayRef = Arc::new(Int64Array::from_iter_values(values));
-        let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
-        Batch::insert(RecordBatch::try_new(schema, vec![column]).expect("one column"))
-    }
-
-    async fn received(mut end: ChannelReceiver) -> Vec<String> {
-        let mut found = Vec::new();
-        while let Some(message) = end.recv().await {
-            found.push(match message {
-                Message::Data(batch) => format!("{} rows", batch.num_rows()),
-                Message::Watermark(watermark) => format!("watermark {}", watermark.0),
-                other => format!("{other:?}"),
-            });
-        }
-        found
-    }
-
-    #[tokio::test]
-    async fn gathered_rows_carry_their_own_hashes() {
-        let (mut writer, ends) = writer(Partitioning::Hash(vec![0]), 2);
-        writer.write(&rows(0..10), NOW).await.expect("open");
-        writer.write(&rows(50..70), NOW).await.expect("open");
-        writer.flush(FlushWhen::Drained).await.expect("open");
-        for mut end in ends {
-            let Some(Message::Data(batch)) = end.recv().await else { panic!("no rows") };
-            let mut expected = Vec::new();
-            hash_columns(batch.rows().columns(), &mut expected).expect("numbers");
-            assert_eq!(batch.hashes_of(&[0]), Some(&expected.into()));
-            assert_eq!((batch.hashes_of(&[1]), batch.slice(0, 1).hashes_of(&[0])), (None, None));
-        }
-    }
-
-    #[tokio::test]
-    async fn a_watermark_goes_after_the_rows_before_it_and_does_not_force_them_out() {
-        let (mut writer, mut ends) = writer(Partitioning::Forward, 1);
-        writer.write(&rows(0..10), NOW).await.expect("open");
-        writer.watermark(Watermark(5), NOW).await.expect("open");
-        assert!(writer.receivers[0].sender.is_drained(), "nothing has been sent yet");
-        writer.write(&rows(0..10), NOW).await.expect("open");
-        writer.flush(FlushWhen::Drained).await.expect("open");
-        writer.broadcast(&Control::End).await.expect("open");
-        drop(writer);
-        assert_eq!(received(ends.remove(0)).await, ["20 rows", "watermark 5", "End"]);
-    }
-
-    #[tokio::test]
-    async fn a_watermark_is_sent_under_load_without_a_flush() {
-        let (mut writer, mut ends) = writer(Partitioning::Forward, 1);
-        for turn in 0..20 {
-            writer.write(&rows(0..1000), NOW).await.expect("open");
-            writer.watermark(Watermark(turn), NOW).await.expect("open");
-        }
-        drop(writer);
-        assert_eq!(
-            received(ends.remove(0)).await,
-            ["8192 rows", "watermark 0", "8192 rows", "watermark 7"]
-        );
-    }
-
-    #[tokio::test]
-    async fn equal_keys_go_to_the_same_receiver_and_no_row_is_lost() {
-        let (mut writer, ends) = writer(Partitioning::Hash(vec![0]), 3);
-        for _ in 0..4 {
-            writer.write(&rows(0..1000), NOW).await.expect("open");
-        }
-        writer.broadcast(&Control::End).await.expect("open");
-        drop(writer);
-        let mut counts = std::collections::BTreeMap::<i64, (usize, usize)>::new();
-        for (index, mut end) in ends.into_iter().enumerate() {
-            while let Some(Message::Data(batch)) = end.recv().await {
-                let column = batch.column(0).as_primitive::<arrow::datatypes::Int64Type>().clone();
-                for value in column.values() {
-                    let entry = counts.entry(*value).or_insert((index, 0));
-                    assert_eq!(entry.0, index, "key {value} went to two receivers");
-                    entry.1 += 1;
-                }
+    async fn prepare(&mut self, epoch: Epoch) -> Result<Vec<Committable>> {
+        match self {
+            Self::Table(table) => {
+                let watermark = (!table.is_idle).then_some(table.watermark);
+                table.writer.prepare(epoch, watermark).await
             }
+            Self::Edges(_) | Self::Client(_) => Ok(Vec::new()),
         }
-        assert_eq!(counts.len(), 1000);
-        assert!(counts.values().all(|(_, count)| *count == 4));
     }
 
-    #[test]
-    fn rows_that_trickle_hold_no_room_for_others() {
-        let texts = (0..100).map(|row| format!("a text too long for a view, row {row}"));
-        let texts: ArrayRef = Arc::new(StringViewArray::from_iter_values(texts));
-        let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(0..100));
-        let rows = RecordBatch::try_from_iter([("text", texts), ("n", numbers)]).unwrap();
-        let mut gather = Gather::new(&rows.schema(), ChangelogMode::AppendOnly, &[]);
-        for row in (0..100).map(|at| rows.slice(at, 1)) {
-            gather.push(Batch::insert(row.clone())).unwrap();
-            gather.finish().unwrap();
-            let sent = gather.next_completed().unwrap().unwrap();
-            assert_eq!(sent.rows(), &row);
-            assert!(held_bytes(sent.rows()) < 200, "{}", held_bytes(sent.rows()));
+    fn edges(&mut self) -> &mut [EdgeWriter] {
+        match self {
+            Self::Edges(edges) => edges,
+            Self::Table(_) | Self::Client(_) => &mut [],
         }
     }
 }

@@ -1,0 +1,43 @@
+//! Conversions of single columns.
+
+use arrow::array::{ArrayRef, AsArray, PrimitiveArray, TimestampMillisecondArray};
+use arrow::compute::cast;
+use arrow::datatypes::{
+    DataType, Field, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
+    TimestampNanosecondType, TimestampSecondType,
+};
+
+use crate::{Error, Result};
+
+/// Returns a timestamp column in milliseconds, rounded down. Milliseconds are not copied.
+///
+/// # Errors
+/// `Internal` where the column is not a timestamp.
+pub(crate) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
+    let DataType::Timestamp(unit, _) = column.data_type() else {
+        return Err(Error::Internal(format!("an event time is a {}", column.data_type())));
+    };
+    let times: PrimitiveArray<TimestampMillisecondType> = match unit {
+        TimeUnit::Second => column
+            .as_primitive::<TimestampSecondType>()
+            .unary(|seconds: i64| seconds.saturating_mul(1_000)),
+        TimeUnit::Millisecond => column.as_primitive().clone(),
+        TimeUnit::Microsecond => column
+            .as_primitive::<TimestampMicrosecondType>()
+            .unary(|micros: i64| micros.div_euclid(1_000)),
+        TimeUnit::Nanosecond => column
+            .as_primitive::<TimestampNanosecondType>()
+            .unary(|nanos: i64| nanos.div_euclid(1_000_000)),
+    };
+    Ok(times)
+}
+
+/// Gives a result the type that its column declares. Mostly it has it already; nested types may
+/// differ in the names of their parts.
+pub(crate) fn conform(column: ArrayRef, field: &Field) -> Result<ArrayRef> {
+    if column.data_type() == field.data_type() {
+        return Ok(column);
+    }
+    cast(&column, field.data_type())
+        .map_err(|error| Error::compute(format!("give {} its type", field.name()), error))
+}

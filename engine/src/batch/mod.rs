@@ -1,0 +1,188 @@
+//! Batches of rows, and of changes to rows.
+
+pub(crate) mod columns;
+pub(crate) mod map_entries;
+mod row_kind;
+pub mod size;
+pub mod views;
+
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, BooleanArray, Int8Array, RecordBatch, RecordBatchOptions, UInt32Array,
+    UInt64Array,
+};
+use arrow::compute::{filter_record_batch, take, take_arrays};
+use arrow::datatypes::SchemaRef;
+use arrow::error::ArrowError;
+
+pub use self::row_kind::{RowKind, row_kinds};
+use self::size::row_bytes;
+use crate::{Error, Result};
+
+/// The number of rows that batches are gathered to where rows get scattered.
+pub const TARGET_BATCH_ROWS: usize = 8192;
+/// The size that readers end a batch at where its rows are wide, in bytes.
+pub(crate) const TARGET_BATCH_BYTES: usize = 8 << 20;
+
+/// Rows of a stream, each with a weight: +1 inserts the row, -1 takes one equal row back.
+///
+/// A batch without weights is all insertions and pays nothing for them. Weights are -1 or +1,
+/// never null and as many as there are rows. The kinds +I, -U, +U and -D of Flink's changelogs
+/// are presentation, restored at sinks and clients.
+#[derive(Debug, Clone)]
+pub struct Batch {
+    rows: RecordBatch,
+    weights: Option<Int8Array>,
+    /// Key columns and each row's hash of them, from the exchange that has computed it. Whatever makes other
+    /// rows of these drops them.
+    hashes: Option<Arc<(Vec<usize>, UInt64Array)>>,
+}
+
+impl Batch {
+    /// Makes a batch of insertions.
+    #[must_use]
+    pub fn insert(rows: RecordBatch) -> Self {
+        Self { rows, weights: None, hashes: None }
+    }
+
+    /// Makes a batch of changes.
+    ///
+    /// # Errors
+    /// `Internal` unless there is one weight for every row.
+    pub fn changes(rows: RecordBatch, weights: Int8Array) -> Result<Self> {
+        if rows.num_rows() != weights.len() || weights.null_count() > 0 {
+            return Err(Error::Internal(format!(
+                "{} weights for {} rows",
+                weights.len() - weights.null_count(),
+                rows.num_rows()
+            )));
+        }
+        Ok(Self { rows, weights: Some(weights), hashes: None })
+    }
+
+    /// Puts other rows under the same weights.
+    ///
+    /// # Errors
+    /// `Internal` unless the number of rows is the same.
+    pub fn with_rows(&self, rows: RecordBatch) -> Result<Self> {
+        match &self.weights {
+            None => Ok(Self::insert(rows)),
+            Some(weights) => Self::changes(rows, weights.clone()),
+        }
+    }
+
+    /// Carries the hashes of some columns along.
+    pub(crate) fn with_hashes(self, keys: &[usize], hashes: UInt64Array) -> Self {
+        Self { hashes: Some(Arc::new((keys.to_vec(), hashes))), ..self }
+    }
+
+    /// Returns each row's hash of these columns, if it is carried along.
+    pub(crate) fn hashes_of(&self, keys: &[usize]) -> Option<&UInt64Array> {
+        self.hashes.as_deref().filter(|(own, _)| own == keys).map(|(_, hashes)| hashes)
+    }
+
+    /// Returns the rows.
+    #[must_use]
+    pub fn rows(&self) -> &RecordBatch {
+        &self.rows
+    }
+
+    /// Returns the weights, or `None` where all rows are insertions.
+    #[must_use]
+    pub fn weights(&self) -> Option<&Int8Array> {
+        self.weights.as_ref()
+    }
+
+    /// Returns rows and weights.
+    #[must_use]
+    pub fn into_parts(self) -> (RecordBatch, Option<Int8Array>) {
+        (self.rows, self.weights)
+    }
+
+    /// Returns column `index`.
+    #[must_use]
+    pub fn column(&self, index: usize) -> &ArrayRef {
+        self.rows.column(index)
+    }
+
+    /// Returns the rows' schema.
+    #[must_use]
+    pub fn schema(&self) -> SchemaRef {
+        self.rows.schema()
+    }
+
+    /// Returns the number of rows.
+    #[must_use]
+    pub fn num_rows(&self) -> usize {
+        self.rows.num_rows()
+    }
+
+    /// Tells whether there are no rows.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.num_rows() == 0
+    }
+
+    /// Returns an estimate of the memory that its rows take, in bytes.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        row_bytes(&self.rows) + self.weights.as_ref().map_or(0, Array::len)
+    }
+
+    /// Returns rows `offset .. offset + length` without copying.
+    #[must_use]
+    pub fn slice(&self, offset: usize, length: usize) -> Self {
+        Self {
+            rows: self.rows.slice(offset, length),
+            weights: self.weights.as_ref().map(|weights| weights.slice(offset, length)),
+            hashes: None,
+        }
+    }
+
+    /// Keeps the rows for which `mask` is true; null counts as false.
+    ///
+    /// # Errors
+    /// `Compute` where Arrow's kernel fails.
+    pub fn filter(&self, mask: &BooleanArray) -> Result<Self> {
+        let failed = |error| Error::compute("filter a batch", error);
+        let rows = filter_record_batch(&self.rows, mask).map_err(failed)?;
+        let weights = match &self.weights {
+            None => None,
+            Some(weights) => {
+                let kept = arrow::compute::filter(weights, mask).map_err(failed)?;
+                Some(Int8Array::from(kept.to_data()))
+            }
+        };
+        Ok(Self { rows, weights, hashes: None })
+    }
+
+    /// Gathers the rows at `indices`, in their order.
+    ///
+    /// # Errors
+    /// `Compute` where Arrow's kernel fails.
+    pub fn take(&self, indices: &UInt32Array) -> Result<Self> {
+        let failed = |error| Error::compute("gather rows of a batch", error);
+        let rows = take_arrays(self.rows.columns(), indices, None)
+            .and_then(|columns| record_batch(self.rows.schema(), columns, indices.len()))
+            .map_err(failed)?;
+        let weights = match &self.weights {
+            None => None,
+            Some(weights) => {
+                let taken = take(weights, indices, None).map_err(failed)?;
+                Some(Int8Array::from(taken.to_data()))
+            }
+        };
+        Ok(Self { rows, weights, hashes: None })
+    }
+}
+
+/// Makes `count` rows of columns, of which there are none where a query only counts.
+pub(crate) fn record_batch(
+    schema: SchemaRef,
+    columns: Vec<ArrayRef>,
+    count: usize,
+) -> Result<RecordBatch, ArrowError> {
+    let options = RecordBatchOptions::new().with_row_count(Some(count));
+    RecordBatch::try_new_with_options(schema, columns, &options)
+}

@@ -1,0 +1,3 @@
+//! Specs of the aggregations without a window.
+
+pub(super) mod group_aggregate;

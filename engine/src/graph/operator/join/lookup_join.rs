@@ -1,0 +1,56 @@
+//! Joins of a stream with a table.
+
+use arrow::datatypes::SchemaRef;
+use datafusion::common::JoinType;
+use datafusion::physical_expr::PhysicalExprRef;
+
+use crate::Result;
+use crate::graph::fields::fields;
+use crate::graph::identity::canonical;
+use crate::graph::join::Condition;
+use crate::graph::{Facts, Needs, OperatorNode, Spec};
+
+/// The input port at which the table is read, to its end and first.
+pub(crate) const LOOKUP_TABLE: usize = 1;
+
+/// Output columns: the stream's (left), then the table's.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LookupJoinSpec {
+    /// Inner or left.
+    pub join_type: JoinType,
+    /// Indices of the equal columns as (stream, table).
+    pub on: Vec<(usize, usize)>,
+    /// What else must hold, over stream ++ table columns.
+    pub filter: Option<PhysicalExprRef>,
+}
+
+fields!(LookupJoinSpec { join_type, on, filter });
+
+impl LookupJoinSpec {
+    fn condition(&self) -> Condition<'_> {
+        Condition { on: &self.on, filter: self.filter.as_ref() }
+    }
+}
+
+impl Spec for LookupJoinSpec {
+    fn facts(&self) -> Facts {
+        Facts {
+            needs: Needs::WholeTable,
+            state: Some("the table"),
+            ..Facts::stateless("LookupJoin")
+        }
+    }
+
+    fn check(&self, node: &OperatorNode) -> Result<()> {
+        self.condition().check(node)
+    }
+
+    fn explain(&self, inputs: &[SchemaRef]) -> String {
+        format!("{} on {}", self.join_type, self.condition().explain(inputs))
+    }
+
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
+        let [keys, filter] = self.condition().signature(inputs);
+        vec!["lookup-join".to_owned(), canonical::join_type(self.join_type), keys, filter]
+    }
+}

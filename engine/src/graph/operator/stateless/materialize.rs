@@ -1,0 +1,50 @@
+//! Values that a row gets once.
+
+use arrow::datatypes::SchemaRef;
+use datafusion::physical_expr::PhysicalExprRef;
+
+use crate::Result;
+use crate::graph::check::{check_appended, check_columns};
+use crate::graph::explain::{list, names, sql, terse};
+use crate::graph::fields::fields;
+use crate::graph::identity::canonical;
+use crate::graph::{ChangelogMode, Facts, OperatorNode, Spec};
+
+/// Output columns: those of the input, one per value, and a BIGINT that rises in the order in which rows arrive.
+#[derive(Debug, Clone, PartialEq)]
+pub struct MaterializeSpec {
+    /// Indices of the columns by which rows are divided; without any, all are in one subtask.
+    pub keys: Vec<usize>,
+    /// What would be something else if it were computed again.
+    pub values: Vec<PhysicalExprRef>,
+    /// Whether rows are taken back. Nothing is kept of those that are not.
+    pub input: ChangelogMode,
+}
+
+fields!(MaterializeSpec { keys, values, input });
+
+impl Spec for MaterializeSpec {
+    fn facts(&self) -> Facts {
+        let state = if self.input == ChangelogMode::Retract { "every row" } else { "a count" };
+        Facts::keeping("Materialize", state, &self.keys).by_order(true)
+    }
+
+    fn check(&self, node: &OperatorNode) -> Result<()> {
+        check_columns(&self.keys, &node.inputs[0], "a key")?;
+        check_appended(node, self.values.len() + 1)
+    }
+
+    fn explain(&self, inputs: &[SchemaRef]) -> String {
+        let values = list(sql(&self.values).chain(["arrival".to_owned()]));
+        format!("keys [{}], [{values}]", list(names(&self.keys, &inputs[0])))
+    }
+
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
+        let keys = terse(names(&self.keys, &inputs[0]));
+        vec![
+            format!("materialize {}", self.input.signature()),
+            keys,
+            canonical::expressions(&self.values, inputs),
+        ]
+    }
+}

@@ -1,0 +1,7 @@
+//! Specs of the operators that process each row independently.
+
+pub(super) mod changelog_encode;
+pub(super) mod filter;
+pub(super) mod materialize;
+pub(super) mod project;
+pub(super) mod unnest;

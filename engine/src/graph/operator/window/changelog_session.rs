@@ -1,0 +1,41 @@
+//! Sessions of rows that come and go.
+
+use arrow::datatypes::SchemaRef;
+
+use crate::Result;
+use crate::graph::check::{check_appended, check_columns};
+use crate::graph::fields::fields;
+use crate::graph::operator::SessionAssignSpec;
+use crate::graph::{Facts, OperatorNode, Spec};
+
+/// Input: the lines of a changelog. Output columns: those of the input, then `window_start`, `window_end`,
+/// `window_time` and the time at which the session was found to be over, which alone is above the watermark.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangelogSessionSpec {
+    /// How sessions are cut.
+    pub sessions: SessionAssignSpec,
+    /// Index of the column that says +I, -U, +U or -D; in the output it is +I.
+    pub kind: usize,
+}
+
+fields!(ChangelogSessionSpec { sessions, kind });
+
+impl Spec for ChangelogSessionSpec {
+    fn facts(&self) -> Facts {
+        Facts::keeping("ChangelogSession", "rows of open windows", &self.sessions.keys)
+    }
+
+    fn check(&self, node: &OperatorNode) -> Result<()> {
+        self.sessions.check(node)?;
+        check_columns(&[self.kind], &node.inputs[0], "a kind")?;
+        check_appended(node, 4)
+    }
+
+    fn explain(&self, inputs: &[SchemaRef]) -> String {
+        self.sessions.explain(inputs)
+    }
+
+    fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
+        [vec!["changes".to_owned()], self.sessions.signature(inputs)].concat()
+    }
+}

@@ -1,0 +1,275 @@
+//! Aggregates of groups that live on: one column per aggregate, indexed by group.
+//!
+//! Unlike DataFusion's accumulators these can be read without being consumed, take rows back,
+//! and free single groups.
+
+mod count;
+mod distinct;
+mod exact_sum;
+mod fallback;
+mod first_last;
+mod membership;
+mod min_max;
+mod moments;
+mod recomputed;
+mod retractable_min_max;
+pub(crate) mod sliding_frame;
+mod sum;
+#[cfg(test)]
+mod tests;
+mod values;
+mod window_distinct;
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray, Int64Array, ListArray, UInt32Array};
+use arrow::buffer::{NullBuffer, OffsetBuffer};
+use arrow::compute::take_arrays;
+use arrow::datatypes::{
+    DataType, Decimal128Type, Field, Fields, Float64Type, Int32Type, Int64Type, SchemaRef,
+};
+use count::Count;
+use distinct::Distinct;
+use fallback::Accumulated;
+use first_last::Edge;
+use min_max::MinMax;
+use moments::{Moments, Statistic};
+use recomputed::Recomputed;
+use retractable_min_max::Ordered;
+use sliding_frame::Framed;
+use values::{Natives, RowValues, Values};
+
+use super::call::{Aggregate, Arguments};
+use crate::function::aggregate_name;
+use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
+use crate::state::memory::pages::Pages;
+use crate::{Error, Result};
+pub(crate) use exact_sum::exact_sum_bytes;
+pub(crate) use membership::Members;
+pub(crate) use window_distinct::WindowDistinct;
+
+/// One aggregate of all groups. Ids are below what it was last [grown](Self::grow) to.
+pub(crate) trait Column: Send {
+    /// Makes room for ids below `groups`.
+    fn grow(&mut self, groups: usize);
+
+    /// Adds rows: row n belongs to group `ids[n]` and counts `weights[n]` times: 1, -1, or 0
+    /// where it is left out; without weights each counts once.
+    fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()>;
+
+    /// Returns the results of groups.
+    fn read(&mut self, ids: &[u32]) -> Result<ArrayRef>;
+
+    /// Tells whether nothing is held of a group, so that it may be forgotten.
+    fn is_zero(&self, id: u32) -> bool;
+
+    /// Forgets groups.
+    fn free(&mut self, ids: &[u32]);
+
+    /// Returns the number of columns of its state.
+    fn state_columns(&self) -> usize;
+
+    /// Returns the state of groups.
+    fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>>;
+
+    /// Takes the state of groups back.
+    fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()>;
+
+    /// Returns an estimate of the bytes that it holds.
+    fn memory_bytes(&self) -> usize;
+}
+
+/// Adds the rows to a column that FILTER takes. They are picked first: a branch for each row is hard to predict.
+///
+/// # Errors
+/// `Compute` where the aggregate fails.
+pub(crate) fn update_filtered(
+    column: &mut dyn Column,
+    ids: &[u32],
+    Arguments { values, filter }: Arguments,
+    weights: Option<&[i8]>,
+) -> Result<()> {
+    fn at<T: Copy>(rows: &[u32], all: &[T]) -> Vec<T> {
+        rows.iter().map(|row| all[*row as usize]).collect()
+    }
+    let Some(filter) = filter else { return column.update(ids, &values, weights) };
+    let taken = filter
+        .nulls()
+        .map_or_else(|| filter.values().clone(), |valid| valid.inner() & filter.values());
+    let mut rows = Vec::with_capacity(taken.count_set_bits());
+    rows.extend(taken.set_indices_u32());
+    let (ids, weights) = (at(&rows, ids), weights.map(|weights| at(&rows, weights)));
+    let values = take_arrays(&values, &UInt32Array::from(rows), None)
+        .map_err(|error| Error::compute("pick the rows of a FILTER", error))?;
+    column.update(&ids, &values, weights.as_deref())
+}
+
+/// Makes the column of an aggregate.
+///
+/// # Errors
+/// `Invalid` where rows may be taken back and its arguments cannot be compared.
+pub(crate) fn column(
+    call: &AggregateCall,
+    aggregate: &Arc<Aggregate>,
+    input: &SchemaRef,
+    mode: ChangelogMode,
+) -> Result<Box<dyn Column>> {
+    let kinds = call
+        .args
+        .iter()
+        .map(|arg| arg.data_type(input))
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|error| Error::compute("find the types of an aggregate's arguments", error))?;
+    let append_only = mode == ChangelogMode::AppendOnly;
+    let name = aggregate_name(call.function.name());
+    let summed = match (name, kinds.as_slice()) {
+        ("count", _) => Some(Box::new(Count::default()) as Box<dyn Column>),
+        (_, [DataType::Float64]) if !append_only => {
+            Statistic::named(name).map(|statistic| Box::new(Moments::new(statistic)) as _)
+        }
+        ("sum", [kind]) => sum::sum(call, kind),
+        ("avg", [kind]) => sum::average(kind, call.output.data_type()),
+        _ => None,
+    };
+    match (name, summed) {
+        (_, Some(column)) if call.distinct => make(&kinds, Shape::Distinct(column, mode)),
+        (_, Some(column)) => Ok(column),
+        ("min" | "max", None) => {
+            let better = if name == "min" { Ordering::Less } else { Ordering::Greater };
+            let shape = if append_only { Shape::MinMax(better) } else { Shape::Ordered(better) };
+            make(&kinds, shape)
+        }
+        ("bool_and", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Less)),
+        ("bool_or", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Greater)),
+        ("first_value" | "last_value", None) if append_only && call.order_by.is_empty() => {
+            make(&kinds, Shape::Edge { last: name == "last_value", nulls: !call.ignore_nulls })
+        }
+        _ if append_only => Ok(Box::new(Accumulated::new(Arc::clone(aggregate)))),
+        _ => Ok(Box::new(Recomputed::new(call, input)?)),
+    }
+}
+
+/// Puts a frame around the column of an aggregate, which can take rows back where the frame has a start.
+///
+/// # Errors
+/// `Invalid` where arguments of these types cannot be kept.
+pub(crate) fn framed(
+    inner: Box<dyn Column>,
+    kinds: &[DataType],
+    frame: RunningFrame,
+) -> Result<Box<dyn Column>> {
+    let several = (kinds.len() > 1).then(|| values::fields(kinds.iter().cloned()));
+    make(kinds, Shape::Framed(several, frame, inner))
+}
+
+/// What is kept of the values that an aggregate sees.
+enum Shape {
+    /// The least or greatest.
+    MinMax(Ordering),
+    /// All, with their counts, for the least or greatest.
+    Ordered(Ordering),
+    /// The first or last.
+    Edge { last: bool, nulls: bool },
+    /// All, with their counts; the column gets each value once.
+    Distinct(Box<dyn Column>, ChangelogMode),
+    /// Those that will enter or leave a frame.
+    Framed(Option<Fields>, RunningFrame, Box<dyn Column>),
+}
+
+fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
+    fn with<V: Values>(values: V, shape: Shape) -> Box<dyn Column> {
+        match shape {
+            Shape::MinMax(better) => Box::new(MinMax::new(values, better)),
+            Shape::Ordered(better) => Box::new(Ordered::new(values, better)),
+            Shape::Edge { last, nulls } => Box::new(Edge::new(values, last, nulls)),
+            Shape::Distinct(column, mode) => Box::new(Distinct::new(values, column, mode)),
+            Shape::Framed(fields, frame, column) => {
+                Box::new(Framed::new(values, fields, frame, column))
+            }
+        }
+    }
+    // Few types are compiled in, since each is compiled for every shape.
+    Ok(match kinds {
+        [kind @ (DataType::Int32 | DataType::Date32 | DataType::Time32(_))] => {
+            with(Natives::<Int32Type>::new(kind), shape)
+        }
+        [
+            kind @ (DataType::Int64
+            | DataType::Date64
+            | DataType::Time64(_)
+            | DataType::Timestamp(..)
+            | DataType::Duration(_)),
+        ] => with(Natives::<Int64Type>::new(kind), shape),
+        [kind @ DataType::Float64] => with(Natives::<Float64Type>::new(kind), shape),
+        [kind @ DataType::Decimal128(..)] => with(Natives::<Decimal128Type>::new(kind), shape),
+        kinds => with(RowValues::new(kinds)?, shape),
+    })
+}
+
+/// Calls `visit` with row, group and weight of each row that has a value and counts.
+fn each_row(
+    ids: &[u32],
+    nulls: Option<&NullBuffer>,
+    weights: Option<&[i8]>,
+    mut visit: impl FnMut(usize, usize, i64),
+) {
+    if nulls.is_none() && weights.is_none() {
+        for (row, id) in ids.iter().enumerate() {
+            visit(row, *id as usize, 1);
+        }
+        return;
+    }
+    for (row, id) in ids.iter().enumerate() {
+        let weight = weights.map_or(1, |weights| weights[row]);
+        if weight != 0 && nulls.is_none_or(|nulls| nulls.is_valid(row)) {
+            visit(row, *id as usize, i64::from(weight));
+        }
+    }
+}
+
+/// Picks entries of a column of counts.
+pub(crate) fn pick(counts: &Pages<i64>, ids: &[u32]) -> Int64Array {
+    ids.iter().map(|id| counts[*id as usize]).collect::<Vec<_>>().into()
+}
+
+/// Returns a state's column of integers.
+pub(crate) fn integers(state: &ArrayRef) -> Result<&Int64Array> {
+    state.as_primitive_opt().ok_or_else(|| misfit("a count", state))
+}
+
+fn misfit(expected: &str, found: &ArrayRef) -> Error {
+    Error::Restore {
+        what: "GroupAggregate".to_owned(),
+        reason: format!("{expected} is expected and {} found", found.data_type()),
+    }
+}
+
+/// Returns the state of groups that hold values with counts: a list of each, `lengths` long.
+fn lists(lengths: Vec<usize>, values: ArrayRef, counts: Vec<i64>) -> Vec<ArrayRef> {
+    let offsets = OffsetBuffer::from_lengths(lengths);
+    let list = |items: ArrayRef| -> ArrayRef {
+        let field = Arc::new(Field::new_list_field(items.data_type().clone(), true));
+        Arc::new(ListArray::new(field, offsets.clone(), items, None))
+    };
+    vec![list(values), list(Arc::new(Int64Array::from(counts)))]
+}
+
+/// Takes [lists] apart: values, counts, and the group of each.
+fn unlist(ids: &[u32], state: &[ArrayRef]) -> Result<(ArrayRef, Int64Array, Vec<u32>)> {
+    let [values, counts, ..] = state else {
+        return Err(Error::Internal("a state lacks lists".to_owned()));
+    };
+    let list = |state: &ArrayRef| {
+        let list = state.as_list_opt::<i32>().ok_or_else(|| misfit("a list", state))?;
+        let offsets = list.value_offsets();
+        let (first, last) = (offsets[0] as usize, offsets[offsets.len() - 1] as usize);
+        Ok::<_, Error>((list.clone(), list.values().slice(first, last - first)))
+    };
+    let (lists, values) = list(values)?;
+    let (_, counts) = list(counts)?;
+    let counts = integers(&counts)?.clone();
+    let lengths = lists.offsets().lengths();
+    let groups = ids.iter().zip(lengths).flat_map(|(id, length)| vec![*id; length]).collect();
+    Ok((values, counts, groups))
+}

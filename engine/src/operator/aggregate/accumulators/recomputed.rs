@@ -1,0 +1,160 @@
+//! Aggregates that cannot take a row back are computed anew of the rows that are left.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, StructArray, UInt32Array};
+use arrow::compute::take_arrays;
+use arrow::datatypes::{DataType, Fields, SchemaRef};
+use datafusion::logical_expr::Accumulator;
+use datafusion::scalar::ScalarValue;
+
+use super::retractable_min_max::Ordered;
+use super::values::{RowValues, fields};
+use super::{Column, fallback};
+use crate::graph::AggregateCall;
+use crate::operator::aggregate::call::Aggregate;
+use crate::{Error, Result};
+
+/// A group with at least this many rows keeps its accumulator, if that is incremental.
+const KEPT_ROWS_MIN: usize = 32;
+
+/// Keeps the arguments of all rows. A group is computed where it is read, which is not for each row
+/// but around a flush, and of its rows in the order of their values: the same rows give the same
+/// result, however they have come.
+pub(super) struct Recomputed {
+    /// The call without DISTINCT, whose accumulators would have an order of their own.
+    aggregate: Aggregate,
+    distinct: bool,
+    arguments: Fields,
+    rows: Ordered<RowValues>,
+    result: DataType,
+    /// The [incremental](Aggregate::is_incremental) accumulators of large groups, which follow the
+    /// changes of `rows`. They are not saved.
+    kept: BTreeMap<u32, Box<dyn Accumulator>>,
+    kept_bytes: usize,
+}
+
+impl Recomputed {
+    /// Starts without groups.
+    ///
+    /// # Errors
+    /// `Invalid` where arguments cannot be compared.
+    pub(super) fn new(call: &AggregateCall, input: &SchemaRef) -> Result<Self> {
+        let aggregate = Aggregate::new(&AggregateCall { distinct: false, ..call.clone() }, input)?;
+        let arguments = fields(aggregate.argument_types(input)?.into_iter());
+        let values = RowValues::new(&[DataType::Struct(arguments.clone())])?;
+        let rows = Ordered::new(values, Ordering::Less);
+        let result = call.output.data_type().clone();
+        Ok(Self {
+            aggregate,
+            distinct: call.distinct,
+            arguments,
+            rows,
+            result,
+            kept: BTreeMap::new(),
+            kept_bytes: 0,
+        })
+    }
+
+    /// Returns how many copies of a row count at most.
+    fn copies_max(&self) -> i64 {
+        if self.distinct { 1 } else { i64::MAX }
+    }
+
+    /// Calls `apply` with the kept accumulator of a group; `None` if there is none.
+    fn with_kept<T>(
+        &mut self,
+        id: u32,
+        apply: impl FnOnce(&mut dyn Accumulator) -> datafusion::error::Result<T>,
+    ) -> Result<Option<T>> {
+        let Some(kept) = self.kept.get_mut(&id) else { return Ok(None) };
+        self.kept_bytes -= kept.size();
+        let result = apply(kept.as_mut());
+        self.kept_bytes += kept.size();
+        result.map(Some).map_err(|error| self.aggregate.failed(error))
+    }
+
+    fn compute(&mut self, id: u32) -> Result<ScalarValue> {
+        if let Some(result) = self.with_kept(id, datafusion::logical_expr::Accumulator::evaluate)? {
+            return Ok(result);
+        }
+        let rows = self.rows.all(id, self.copies_max())?;
+        let mut accumulator = self.aggregate.accumulator()?;
+        let updated = accumulator.update_batch(rows.as_struct().columns());
+        let result = updated.and_then(|()| accumulator.evaluate());
+        if rows.len() >= KEPT_ROWS_MIN && self.aggregate.is_incremental() {
+            self.kept_bytes += accumulator.size();
+            self.kept.insert(id, accumulator);
+        }
+        result.map_err(|error| self.aggregate.failed(error))
+    }
+}
+
+impl Column for Recomputed {
+    fn grow(&mut self, groups: usize) {
+        self.rows.grow(groups);
+    }
+
+    fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
+        let rows = StructArray::try_new(self.arguments.clone(), args.to_vec(), None)
+            .map_err(|error| Error::compute("put an aggregate's arguments together", error))?;
+        let weight = |row: usize| weights.map_or(1, |weights| i64::from(weights[row]));
+        let (kept, copies_max) = (&self.kept, self.copies_max());
+        // The group, whether it is a retraction, and the row. Insertions sort first, so a value is
+        // there when it is retracted.
+        let mut changes = Vec::new();
+        self.rows.add(ids, &[Arc::new(rows)], weight, |row, before| {
+            let [before, after] = [before, before + weight(row)].map(|it| it.clamp(0, copies_max));
+            if before != after && kept.contains_key(&ids[row]) {
+                changes.push((ids[row], after < before, row as u32));
+            }
+        })?;
+        changes.sort_unstable();
+        for same in changes.chunk_by(|one, next| (one.0, one.1) == (next.0, next.1)) {
+            let rows = UInt32Array::from_iter_values(same.iter().map(|change| change.2));
+            let args = take_arrays(args, &rows, None)
+                .map_err(|error| Error::compute("gather the rows of groups", error))?;
+            let (id, retracts, _) = same[0];
+            self.with_kept(id, |kept| {
+                if retracts { kept.retract_batch(&args) } else { kept.update_batch(&args) }
+            })?;
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
+        let results = ids.iter().map(|id| self.compute(*id)).collect::<Result<_>>()?;
+        fallback::column(results, || {
+            ScalarValue::try_from(&self.result).map_err(|error| self.aggregate.failed(error))
+        })
+    }
+
+    fn is_zero(&self, id: u32) -> bool {
+        self.rows.is_zero(id)
+    }
+
+    fn free(&mut self, ids: &[u32]) {
+        self.rows.free(ids);
+        for kept in ids.iter().filter_map(|id| self.kept.remove(id)) {
+            self.kept_bytes -= kept.size();
+        }
+    }
+
+    fn state_columns(&self) -> usize {
+        self.rows.state_columns()
+    }
+
+    fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.rows.state(ids)
+    }
+
+    fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
+        self.rows.restore(ids, state)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.rows.memory_bytes() + self.kept_bytes
+    }
+}

@@ -1,0 +1,139 @@
+//! DISTINCT in windows, which read their groups once.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, SchemaRef};
+use datafusion::error::{DataFusionError, Result};
+use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+
+use super::{Column, column};
+use crate::function::aggregate_name;
+use crate::graph::{AggregateCall, ChangelogMode};
+use crate::operator::aggregate::call::Aggregate;
+
+/// A column that is told each group's distinct values. DataFusion has a set for each group, which
+/// takes several times as much where there are many groups.
+pub(crate) struct WindowDistinct {
+    column: Box<dyn Column>,
+    /// The type of a list of values: what travels between the halves of an aggregation.
+    list: DataType,
+    groups: Vec<u32>,
+    len: usize,
+}
+
+impl WindowDistinct {
+    /// Makes the accumulator of a call, if it is one with DISTINCT that gains by it.
+    ///
+    /// # Errors
+    /// What is wrong with the call.
+    pub(crate) fn new(
+        call: &AggregateCall,
+        aggregate: &Arc<Aggregate>,
+        input: &SchemaRef,
+    ) -> crate::Result<Option<Self>> {
+        if !call.distinct || aggregate.has_groups_accumulator() {
+            return Ok(None);
+        }
+        let ([arg], [state]) = (call.args.as_slice(), aggregate.state_fields()) else {
+            return Ok(None);
+        };
+        let is_list_of = |kind: &DataType| match state.data_type() {
+            DataType::List(item) => item.data_type() == kind,
+            _ => false,
+        };
+        let name = aggregate_name(call.function.name());
+        let adds_up = matches!(name, "count" | "sum" | "avg");
+        if !adds_up || !arg.data_type(input).is_ok_and(|kind| is_list_of(&kind)) {
+            return Ok(None);
+        }
+        let column = column(call, aggregate, input, ChangelogMode::AppendOnly)?;
+        let list = state.data_type().clone();
+        Ok(Some(Self { column, list, groups: Vec::new(), len: 0 }))
+    }
+
+    fn add(&mut self, values: &ArrayRef, weights: Option<&[i8]>) -> Result<()> {
+        let args = std::slice::from_ref(values);
+        self.column.update(&self.groups, args, weights).map_err(external)
+    }
+
+    fn make_room(&mut self, groups: usize) {
+        self.len = groups;
+        self.column.grow(groups);
+    }
+
+    fn ids(&self, emit_to: EmitTo) -> Result<Vec<u32>> {
+        match emit_to {
+            EmitTo::All => Ok((0..self.len as u32).collect()),
+            EmitTo::First(_) => {
+                Err(DataFusionError::Internal("a window emits all its groups".to_owned()))
+            }
+        }
+    }
+}
+
+fn external(error: crate::Error) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
+impl GroupsAccumulator for WindowDistinct {
+    fn update_batch(
+        &mut self,
+        values: &[ArrayRef],
+        group_indices: &[usize],
+        opt_filter: Option<&BooleanArray>,
+        total_num_groups: usize,
+    ) -> Result<()> {
+        self.make_room(total_num_groups);
+        self.groups.clear();
+        self.groups.extend(group_indices.iter().map(|group| *group as u32));
+        let passes = |filter: &BooleanArray| -> Vec<i8> {
+            filter.iter().map(|passes| i8::from(passes == Some(true))).collect()
+        };
+        self.add(&values[0], opt_filter.map(passes).as_deref())
+    }
+
+    fn merge_batch(
+        &mut self,
+        values: &[ArrayRef],
+        group_indices: &[usize],
+        total_num_groups: usize,
+    ) -> Result<()> {
+        self.make_room(total_num_groups);
+        let lists = values[0]
+            .as_list_opt::<i32>()
+            .ok_or_else(|| DataFusionError::Internal("distinct values are no list".to_owned()))?;
+        self.groups.clear();
+        for (group, length) in group_indices.iter().zip(lists.offsets().lengths()) {
+            self.groups.extend(std::iter::repeat_n(*group as u32, length));
+        }
+        let offsets = lists.value_offsets();
+        let (first, last) = (offsets[0] as usize, offsets[offsets.len() - 1] as usize);
+        self.add(&lists.values().slice(first, last - first), None)
+    }
+
+    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
+        let ids = self.ids(emit_to)?;
+        self.column.read(&ids).map_err(external)
+    }
+
+    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
+        let ids = self.ids(emit_to)?;
+        // What follows is how often each value came, and what is counted of them: both follow.
+        let state = self.column.state(&ids).map_err(external)?;
+        Ok(vec![cast(&state[0], &self.list)?])
+    }
+
+    fn convert_to_state(
+        &self,
+        _values: &[ArrayRef],
+        _opt_filter: Option<&BooleanArray>,
+    ) -> Result<Vec<ArrayRef>> {
+        Err(DataFusionError::Internal("a window groups all its rows".to_owned()))
+    }
+
+    fn size(&self) -> usize {
+        self.column.memory_bytes() + self.groups.capacity() * size_of::<u32>()
+    }
+}

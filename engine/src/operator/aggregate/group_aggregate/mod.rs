@@ -1,0 +1,490 @@
+//! Aggregation per key without end.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int8Array, RecordBatch};
+use arrow::datatypes::{Int64Type, SchemaRef};
+use datafusion::physical_expr::PhysicalExprRef;
+
+use self::changes::{Changes, EmittedResults};
+use self::status::Groups;
+use super::accumulators::{Column, Members, column, integers, pick, update_filtered};
+use super::call::{Aggregate, Arguments};
+use crate::batch::columns::conform;
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
+use crate::hash::hash_columns;
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::checkpoint::narrow::NarrowColumns;
+use crate::state::memory::group_table::GroupTable;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::state::{Counts, PIECE_BYTES, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+const VERSION: u16 = 2;
+/// Columns of the state before the keys: the number of rows, and whether a row was emitted.
+const GROUP_COLUMNS: usize = 2;
+/// Groups that may have changed before what has changed is emitted without being asked for.
+const DIRTY_MAX: usize = 65_536;
+/// What the groups may hold whose results are read at once, in bytes: these are copied several times.
+const READ_BYTES: usize = 4 << 20;
+/// What is copied while so many groups are saved fits the processor's cache, and is the same memory each time.
+const PIECE_GROUPS: usize = 16 << 10;
+/// Pieces that a state is written in at most where DISTINCT looks through all that it holds for each.
+const PIECES_MAX: usize = 32;
+
+/// Keeps a row per key up to date: changes are gathered, and a flush takes back the rows that
+/// were emitted before and emits the present ones, nothing where they are equal.
+///
+/// Rows may be taken back before they have come, so the number of a group's rows may be negative
+/// for a while; a group has a row while its number of rows is positive. Without keys there is one
+/// group that always has one. Groups unused for longer than the state's time to live are forgotten
+/// without a word, as in Flink: their emitted rows stay, and later retractions of their rows are dropped.
+///
+/// Where only final rows are wanted, all groups count as changed until the input has ended. Where
+/// there is nothing but keys to emit and no row is taken back, a key is emitted with its first row.
+pub(crate) struct GroupAggregate {
+    keys: Vec<usize>,
+    input: ChangelogMode,
+    weights: Option<PhysicalExprRef>,
+    counts: Counts,
+    schema: SchemaRef,
+    table: KeyedTable,
+    aggregates: Vec<Arc<Aggregate>>,
+    columns: Vec<Box<dyn Column>>,
+    /// Groups that are saved at a time at most.
+    piece_groups_max: usize,
+    groups: Groups,
+    /// Where a row may be taken back after it has expired.
+    members: Option<Members>,
+    before: EmittedResults,
+    emit: Emit,
+    /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
+    emits: bool,
+    /// Whether no rows come any more.
+    is_over: bool,
+    /// Whether this subtask owns the group without a key.
+    owns_keyless: bool,
+    key_group_count: u16,
+    hashes: Vec<u64>,
+    ids: Vec<u32>,
+}
+
+impl GroupAggregate {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where an aggregate cannot take rows back that its input does, or where new keys
+    /// are asked for that more than keys would follow from; `Compute` where a function does not
+    /// take its arguments.
+    pub(crate) fn new(
+        spec: &GroupAggregateSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let only_keys = spec.aggregates.is_empty() && !spec.keys.is_empty();
+        if spec.emit == Emit::First && !(only_keys && spec.input == ChangelogMode::AppendOnly) {
+            let message = "new keys are emitted of insertions only, and without aggregates";
+            return Err(Error::Invalid(message.to_owned()));
+        }
+        let input = &node.inputs[0];
+        let keys: Vec<_> = spec.keys.iter().map(|key| Arc::clone(&input.fields()[*key])).collect();
+        let aggregates = spec
+            .aggregates
+            .iter()
+            .map(|call| Aggregate::new(call, input).map(Arc::new))
+            .collect::<Result<Vec<_>>>()?;
+        let columns = spec
+            .aggregates
+            .iter()
+            .zip(&aggregates)
+            .map(|(call, aggregate)| column(call, aggregate, input, spec.input))
+            .collect::<Result<Vec<_>>>()?;
+        let emits = spec.emit != Emit::Final;
+        let ttl = context.ttl_of(spec.ttl).filter(|_| emits && !keys.is_empty());
+        let is_retracted = spec.input == ChangelogMode::Retract && spec.weights.is_none();
+        let has_distinct = spec.aggregates.iter().any(|call| call.distinct);
+        let mut operator = Self {
+            keys: spec.keys.clone(),
+            input: spec.input,
+            weights: spec.weights.clone(),
+            counts: Counts::default(),
+            schema: Arc::clone(&node.output),
+            table: KeyedTable::new("groups", VERSION, GroupTable::new(&keys)?, ttl),
+            before: EmittedResults::new(columns.len()),
+            aggregates,
+            columns,
+            piece_groups_max: if has_distinct { usize::MAX } else { PIECE_GROUPS },
+            groups: Groups::default(),
+            members: (ttl.is_some() && is_retracted).then(Members::default),
+            emit: spec.emit,
+            emits,
+            is_over: false,
+            owns_keyless: keys.is_empty() && context.key_groups.contains(&0),
+            key_group_count: context.key_group_count,
+            hashes: Vec::new(),
+            ids: Vec::new(),
+        };
+        operator.grow();
+        Ok(operator)
+    }
+
+    fn grow(&mut self) {
+        let groups = self.table.id_bound();
+        self.groups.grow(groups);
+        self.members.iter_mut().for_each(|members| members.grow(groups));
+        self.columns.iter_mut().for_each(|column| column.grow(groups));
+    }
+
+    /// Finds the groups of rows with these keys: their ids are in `ids` then.
+    fn find(&mut self, rows: usize, keys: &[ArrayRef], hashes: Option<&[u64]>) -> Result<()> {
+        if hashes.is_none() {
+            hash_columns(keys, &mut self.hashes)?;
+        }
+        self.table.intern(rows, keys, hashes.unwrap_or(&self.hashes), &mut self.ids)?;
+        self.grow();
+        Ok(())
+    }
+
+    fn read(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
+        let fields = &self.schema.fields()[self.keys.len()..];
+        let columns = self.columns.iter_mut().zip(fields);
+        columns.map(|(column, field)| conform(column.read(ids)?, field)).collect()
+    }
+
+    /// Returns of how many groups the results are read at once, as if all were alike.
+    fn groups_at_once(&self) -> usize {
+        let bytes: usize = self.columns.iter().map(|column| column.memory_bytes()).sum();
+        (READ_BYTES * self.table.id_bound() / bytes.max(1)).clamp(1, TARGET_BATCH_ROWS)
+    }
+
+    /// Emits from now on: no rows come any more.
+    fn input_is_over(&mut self) {
+        self.emits = true;
+        if !std::mem::replace(&mut self.is_over, true) && self.input == ChangelogMode::Retract {
+            (0..self.table.id_bound()).for_each(|id| self.give_up_waiting(id));
+        }
+        if self.owns_keyless && !self.groups.emitted[0] {
+            self.groups.touch(&[0]);
+        }
+    }
+
+    /// Returns how often each row counts, unless all do once.
+    fn weights(&self, batch: &Batch) -> Result<Option<Vec<i8>>> {
+        if let Some(expr) = &self.weights {
+            let weights =
+                expr.evaluate(batch.rows()).and_then(|it| it.into_array(batch.num_rows()));
+            let weights =
+                weights.map_err(|error| Error::expression(expr, &batch.schema(), error))?;
+            return Ok(Some(integers(&weights)?.values().iter().map(|it| *it as i8).collect()));
+        }
+        let weights = batch.weights().map(Int8Array::values).filter(|all| all.contains(&-1));
+        if weights.is_some() && self.input == ChangelogMode::AppendOnly {
+            return Err(Error::Internal("GroupAggregate is told of insertions only".to_owned()));
+        }
+        Ok(weights.map(|weights| weights.to_vec()))
+    }
+
+    /// Adds the rows just found to the numbers of their groups. What takes back a row that has expired weighs nothing.
+    fn count_rows(
+        &mut self,
+        arguments: &[Arguments],
+        mut weights: Option<&mut [i8]>,
+    ) -> Result<()> {
+        if let Some(members) = &mut self.members {
+            self.counts.expired_retractions +=
+                members.update(&self.ids, arguments, weights.as_deref_mut())?;
+        }
+        let mut count = |id: &u32, weight: i8| self.groups.rows[*id as usize] += i64::from(weight);
+        match weights {
+            None => self.ids.iter().for_each(|id| count(id, 1)),
+            Some(all) => self.ids.iter().zip(all).for_each(|(id, weight)| count(id, *weight)),
+        }
+        Ok(())
+    }
+
+    /// Counts the retractions of a group that still wait for their rows.
+    fn give_up_waiting(&mut self, id: usize) {
+        self.counts.unmatched_retractions += self.groups.rows[id].min(0).unsigned_abs();
+    }
+
+    fn has_row(&self, id: u32) -> bool {
+        self.keys.is_empty() || self.groups.rows[id as usize] > 0
+    }
+
+    /// Emits the keys among those just found that are new.
+    fn emit_new(&mut self, out: &mut Output) -> Result<()> {
+        let mut new = Vec::new();
+        for id in &self.ids {
+            let index = *id as usize;
+            self.groups.rows[index] += 1;
+            // A restored key that was held back is dirty, and the next flush emits it.
+            if !self.groups.emitted[index] && !self.groups.is_dirty(*id) {
+                self.groups.emitted[index] = true;
+                new.push(*id);
+            }
+        }
+        if new.is_empty() {
+            return Ok(());
+        }
+        self.emit(Changes { ids: new, columns: Vec::new(), weights: None }, out)
+    }
+
+    fn emit(&mut self, changes: Changes, out: &mut Output) -> Result<()> {
+        let mut columns = self
+            .table
+            .keys(&changes.ids)?
+            .into_iter()
+            .zip(self.schema.fields())
+            .map(|(column, field)| conform(column, field))
+            .collect::<Result<Vec<_>>>()?;
+        columns.extend(changes.columns);
+        let count = changes.ids.len();
+        let rows = record_batch(Arc::clone(&self.schema), columns, count)
+            .map_err(|error| Error::compute("put changed groups together", error))?;
+        let batch = match changes.weights {
+            None => Batch::insert(rows),
+            Some(weights) => Batch::changes(rows, Int8Array::from(weights))?,
+        };
+        for first in (0..count).step_by(TARGET_BATCH_ROWS) {
+            out.push(batch.slice(first, TARGET_BATCH_ROWS.min(count - first)))?;
+        }
+        Ok(())
+    }
+
+    /// Forgets what need not be known any more of groups that were flushed.
+    fn settle(&mut self, flushed: &[u32]) {
+        let mut done = flushed.to_vec();
+        done.retain(|id| {
+            self.groups.settle(*id, self.has_row(*id));
+            let is_empty = || {
+                self.groups.rows[*id as usize] == 0
+                    && self.columns.iter().all(|column| column.is_zero(*id))
+            };
+            !self.keys.is_empty() && (self.is_over || is_empty())
+        });
+        self.free(&done);
+    }
+
+    fn free(&mut self, ids: &[u32]) {
+        if ids.is_empty() {
+            return;
+        }
+        self.columns.iter_mut().for_each(|column| column.free(ids));
+        self.members.iter_mut().for_each(|members| members.free(ids));
+        for id in ids {
+            self.table.free(*id);
+        }
+    }
+
+    fn write_groups(&mut self, ids: &[u32], writer: &mut StateWriter) -> Result<()> {
+        let emitted = ids.iter().map(|id| self.groups.emitted[*id as usize]);
+        let emitted = BooleanArray::from(emitted.collect::<Vec<_>>());
+        let mut columns = NarrowColumns::default();
+        columns.extend([Arc::new(pick(&self.groups.rows, ids)) as _, Arc::new(emitted) as _]);
+        columns.extend(self.table.keys(ids)?);
+        for column in &mut self.columns {
+            columns.extend(column.state(ids)?);
+        }
+        columns.extend(self.members.iter().flat_map(|members| members.state(ids)));
+        let key_groups = self.table.key_groups(ids, self.key_group_count);
+        self.table.save(ids, columns.finish(ids.len())?, key_groups, writer)
+    }
+
+    fn restore_groups(&mut self, rows: &RecordBatch) -> Result<()> {
+        let misfit = |reason: &str| Error::Restore {
+            what: "GroupAggregate".to_owned(),
+            reason: reason.to_owned(),
+        };
+        let states: usize = self.columns.iter().map(|column| column.state_columns()).sum();
+        let columns = GROUP_COLUMNS + self.keys.len() + states;
+        if ![columns, columns + Members::STATE_COLUMNS].contains(&rows.num_columns()) {
+            return Err(misfit("the numbers of keys or aggregates differ"));
+        }
+        let (group, rest) = rows.columns().split_at(GROUP_COLUMNS);
+        let (keys, mut states) = rest.split_at(self.keys.len());
+        let counts = group[0].as_primitive_opt::<Int64Type>();
+        let emitted = group[1].as_boolean_opt();
+        let (Some(counts), Some(emitted)) = (counts, emitted) else {
+            return Err(misfit("numbers of rows are expected"));
+        };
+        self.find(rows.num_rows(), keys, None)?;
+        for (row, id) in self.ids.iter().enumerate() {
+            self.groups.rows[*id as usize] = counts.value(row);
+            self.groups.emitted[*id as usize] = emitted.value(row);
+        }
+        // The single-node release held new keys back until the input had ended.
+        if !self.emits || self.emit == Emit::First {
+            let unemitted = |id: &u32| !self.groups.emitted[*id as usize];
+            let unemitted = self.ids.iter().copied().filter(unemitted).collect::<Vec<_>>();
+            self.groups.touch(&unemitted);
+        }
+        for column in &mut self.columns {
+            let (state, rest) = states.split_at(column.state_columns());
+            column.restore(&self.ids, state)?;
+            states = rest;
+        }
+        let Some(members) = &mut self.members else { return Ok(()) };
+        members.restore(&self.ids, counts.values(), states)
+    }
+}
+
+impl Operator for GroupAggregate {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        _port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        if self.is_over {
+            // Groups that were emitted for the last time are forgotten.
+            return Err(Error::Internal("rows come behind the greatest watermark".to_owned()));
+        }
+        let mut weights = self.weights(&batch)?;
+        let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();
+        let hashes = batch.hashes_of(&self.keys).map(|hashes| hashes.values().as_ref());
+        self.find(batch.num_rows(), &keys, hashes)?;
+        self.table.mark(&self.ids);
+        self.table.renew(&self.ids, now);
+        if self.emit == Emit::First {
+            return self.emit_new(out);
+        }
+        let emitted = self.groups.touch(&self.ids);
+        for ids in emitted.chunks(self.groups_at_once()) {
+            let columns = self.read(ids)?;
+            self.before.push(ids, columns);
+        }
+        let arguments = self.aggregates.iter().map(|aggregate| aggregate.arguments(batch.rows()));
+        let arguments = arguments.collect::<Result<Vec<_>>>()?;
+        self.count_rows(&arguments, weights.as_deref_mut())?;
+        for (column, arguments) in self.columns.iter_mut().zip(arguments) {
+            update_filtered(column.as_mut(), &self.ids, arguments, weights.as_deref())?;
+        }
+        if self.groups.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
+    }
+
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        if watermark == Watermark::MAX {
+            self.input_is_over();
+            self.flush(out)?;
+        } else if !self.emits {
+            // What is held back until the input has ended must not come behind its watermark.
+            return Ok(Watermark::MIN);
+        }
+        Ok(watermark)
+    }
+
+    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
+        if self.table.next_sweep().is_some_and(|sweep| sweep <= now) {
+            self.flush(out)?;
+            let expired = self.table.expired(now);
+            for id in &expired {
+                self.give_up_waiting(*id as usize);
+                self.groups.rows[*id as usize] = 0;
+                self.groups.settle(*id, false);
+            }
+            self.free(&expired);
+        }
+        Ok(None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.table.next_sweep()
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        self.input_is_over();
+        Ok(())
+    }
+
+    fn flush(&mut self, out: &mut Output) -> Result<()> {
+        if self.groups.dirty.is_empty() || !self.emits {
+            return Ok(());
+        }
+        let dirty = std::mem::take(&mut self.groups.dirty);
+        let (before, at_once) = (self.before.take(), self.groups_at_once());
+        for first in (0..before.ids().len()).step_by(at_once) {
+            let range = first..before.ids().len().min(first + at_once);
+            let ids = &before.ids()[range.clone()];
+            let has_row: Vec<bool> = ids.iter().map(|id| self.has_row(*id)).collect();
+            let kept = ids.iter().zip(&has_row).filter(|(_, has)| **has).map(|(id, _)| *id);
+            let after = self.read(&kept.collect::<Vec<_>>())?;
+            let changes = before.changes(range, &has_row, &after)?;
+            self.emit(changes, out)?;
+            self.settle(ids);
+        }
+        drop(before);
+        let mut rest = dirty;
+        rest.retain(|id| self.groups.is_dirty(*id));
+        for ids in rest.chunks(at_once) {
+            let new: Vec<u32> = ids.iter().copied().filter(|id| self.has_row(*id)).collect();
+            if !new.is_empty() {
+                let columns = self.read(&new)?;
+                self.emit(Changes { ids: new, columns, weights: None }, out)?;
+            }
+            self.settle(ids);
+        }
+        Ok(())
+    }
+
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        if self.keys.is_empty() && !self.owns_keyless {
+            return Ok(());
+        }
+        if self.is_over {
+            // Nothing comes that would change a group, and all were emitted.
+            if !self.keys.is_empty() {
+                return self.table.save_nothing(writer);
+            }
+            self.table.mark(&[0]);
+            self.columns.iter_mut().for_each(|column| column.free(&[0]));
+        }
+        let ids = self.table.take_changes(writer)?;
+        let pieces = (self.memory_bytes() / PIECE_BYTES).clamp(1, PIECES_MAX);
+        let piece_groups = self.table.id_bound().div_ceil(pieces).clamp(1, self.piece_groups_max);
+        ids.chunks(piece_groups).try_for_each(|ids| self.write_groups(ids, writer))
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        for (times, rows) in self.table.saved(state)? {
+            self.restore_groups(&rows)?;
+            self.table.restore_times(&self.ids, times.as_ref());
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let columns: usize = self.columns.iter().map(|column| column.memory_bytes()).sum();
+        self.table.memory_bytes()
+            + columns
+            + self.groups.memory_bytes()
+            + self.members.as_ref().map_or(0, Members::memory_bytes)
+            + self.before.memory_bytes()
+    }
+
+    fn counts(&self) -> Counts {
+        self.counts
+    }
+}
+
+mod changes;
+mod status;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,106 @@
+//! A row that was taken back leaves no trace in any aggregate, before a restore or after.
+
+use datafusion::functions_aggregate::average::avg_udaf;
+use datafusion::functions_aggregate::bit_and_or_xor::bit_or_udaf;
+use datafusion::functions_aggregate::median::median_udaf;
+use datafusion::functions_aggregate::stddev::{stddev_pop_udaf, stddev_udaf};
+use datafusion::functions_aggregate::sum::sum_udaf;
+use datafusion::functions_aggregate::variance::{var_pop_udaf, var_samp_udaf};
+use datafusion::logical_expr::AggregateUDF;
+
+use crate::graph::OperatorSpec;
+use crate::operator::aggregate::group_aggregate::*;
+use crate::operator::testing::{Harness, call};
+
+/// Expects a result of the values that `stay`, where `passing` has come before them and gone.
+#[track_caller]
+fn check(function: Arc<AggregateUDF>, kind: &str, passing: &str, stay: &[&str], result: &str) {
+    let column = format!("v:{kind}");
+    let spec = GroupAggregateSpec {
+        keys: Vec::new(),
+        aggregates: vec![call(&column, function, &[("v", 0)])],
+        input: ChangelogMode::Retract,
+        emit: Emit::Changes,
+        ttl: None,
+        weights: None,
+    };
+    let mut test = Harness::new(OperatorSpec::GroupAggregate(spec), &[&column], &column);
+    for value in [&passing].into_iter().chain(stay) {
+        test.rows(&format!("+ {value}"));
+    }
+    let state = test.snapshot();
+    let taken_back = test.lines()[0].replacen('+', "-", 1);
+    let mut restored = test.restored(&state, 0, 1);
+    for case in [&mut test, &mut restored] {
+        case.rows(&format!("- {passing}"));
+        case.flush();
+        case.expect(&format!("{taken_back}\n+ {result}"));
+    }
+}
+
+#[test]
+fn floats_are_those_of_the_rows_that_are_left() {
+    for passing in ["1e20", "-1.7e308", "inf", "-inf", "NaN"] {
+        check(sum_udaf(), "float", passing, &["0.25", "1.25", "~"], "1.5");
+        check(avg_udaf(), "float", passing, &["0.25", "1.25", "~"], "0.75");
+        let close = ["1000000000001", "1000000000002"];
+        check(var_samp_udaf(), "float", passing, &close, "0.5");
+        check(var_pop_udaf(), "float", passing, &close, "0.25");
+        check(stddev_pop_udaf(), "float", passing, &close, "0.5");
+        check(stddev_udaf(), "float", passing, &["0.5", "1", "1.5"], "0.5");
+        check(stddev_udaf(), "float", passing, &["0.5"], "~");
+    }
+    check(sum_udaf(), "float", "-inf", &["inf", "1"], "inf");
+}
+
+#[test]
+fn what_cannot_take_a_row_back_is_computed_anew() {
+    check(bit_or_udaf(), "int", "12", &["1", "4", "~"], "5");
+    check(median_udaf(), "float", "9", &["0.5", "0.5", "7"], "0.5");
+    check(median_udaf(), "float", "9", &[], "~");
+}
+
+fn sums(ttl_ms: u64) -> Harness {
+    const COLUMNS: &str = "k:int v:int";
+    let spec = GroupAggregateSpec {
+        keys: vec![0],
+        aggregates: vec![call("v:int", sum_udaf(), &[("v", 1)])],
+        input: ChangelogMode::Retract,
+        emit: Emit::Changes,
+        ttl: None,
+        weights: None,
+    };
+    Harness::with_state_ttl(OperatorSpec::GroupAggregate(spec), COLUMNS, COLUMNS, ttl_ms)
+}
+
+#[test]
+fn a_group_that_has_begun_anew_does_not_take_back_a_row_that_has_expired() {
+    let mut test = sums(1_000);
+    test.rows("+ 1 100");
+    test.time(2_000);
+    test.rows("+ 1 5\n + 1 7");
+    let state = test.snapshot();
+    test.expect("+ 1 100\n + 1 12");
+    let mut restored = test.restored(&state, 0, 1);
+    for case in [&mut test, &mut restored] {
+        case.rows("- 1 100\n - 1 7");
+        case.flush();
+        case.expect("- 1 12\n + 1 5");
+        assert_eq!(case.operator().counts().expired_retractions, 1);
+    }
+}
+
+#[test]
+fn rows_that_a_group_does_not_tell_apart_are_taken_back_all_the_same() {
+    let rows =
+        |sign| (1..1000).map(|value| format!("{sign} 1 {value}\n")).collect::<Vec<_>>().concat();
+    // The first has no time to live, and so its checkpoint lists no rows.
+    for ttl_ms in [0, 1_000] {
+        let mut test = sums(ttl_ms);
+        test.rows(&format!("{}+ 1 1000", rows('+')));
+        let mut test = sums(1_000).restored(&test.snapshot(), 0, 1);
+        test.rows(&rows('-'));
+        test.flush();
+        test.expect("- 1 500500\n + 1 1000");
+    }
+}

@@ -1,0 +1,5 @@
+//! `GROUP BY` without a window, and the accumulators that other families share.
+
+pub(super) mod accumulators;
+pub(super) mod call;
+pub(super) mod group_aggregate;

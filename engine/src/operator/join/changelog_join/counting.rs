@@ -1,0 +1,137 @@
+//! Semi, anti and mark joins that count matches instead of forming pairs.
+//!
+//! NOT IN has no key to hash, so pairs would be all rows of one side with all of the other. While a
+//! join counts, the stored number of partners of a left row says only whether it has any.
+
+use datafusion::physical_expr::PhysicalExprRef;
+
+use super::{ChangelogJoin, Turned};
+use crate::Result;
+use crate::batch::TARGET_BATCH_ROWS;
+use crate::operator::Output;
+use crate::operator::join::probe::match_counts::MatchCounts;
+use crate::operator::join::probe::shape::JoinShape;
+use crate::operator::join::store::side::{Arrived, Kept};
+
+const LEFT: usize = 0;
+const RIGHT: usize = 1;
+
+/// A join on keys alone forms pairs, which is faster, while it has at most this many for each row.
+const PAIRS_PER_ROW_MAX: usize = 16;
+
+/// The index of a join that can count, and whether it does.
+pub(super) struct Counting {
+    pub(super) counts: MatchCounts,
+    /// How many more pairs may be formed before counting begins; `None` once it has begun.
+    pairs_left: Option<usize>,
+}
+
+impl Counting {
+    /// Returns `None` if the join has to form pairs.
+    pub(super) fn new(
+        shape: &JoinShape,
+        filter: Option<&PhysicalExprRef>,
+        right: &Kept,
+    ) -> Option<Self> {
+        // A restored join on keys alone forms pairs again. To retract those it needs exact numbers
+        // of partners, which counting does not keep.
+        if filter.is_none() && right.retracts() {
+            return None;
+        }
+        let pairs_left = filter.is_none().then_some(TARGET_BATCH_ROWS);
+        Some(Self { counts: shape.match_counts(filter)?, pairs_left })
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.pairs_left.is_none()
+    }
+
+    /// Notes that a batch of `rows` rows has been joined by forming `pairs` pairs.
+    pub(super) fn note_pairs(&mut self, rows: usize, pairs: usize) {
+        let left = self.pairs_left.map(|left| left.saturating_add(PAIRS_PER_ROW_MAX * rows));
+        self.pairs_left = left.and_then(|left| left.checked_sub(pairs));
+    }
+}
+
+/// Fills the index from the stored rows.
+fn rebuild(counts: &mut MatchCounts, sides: &[Kept; 2], shape: &JoinShape) -> Result<()> {
+    let numbers = sides.each_ref().map(Kept::numbers);
+    let rows = |side: usize, numbers: &[u32]| sides[side].gather(&shape.schemas[side], numbers);
+    for side in [LEFT, RIGHT] {
+        for numbers in numbers[side].chunks(TARGET_BATCH_ROWS) {
+            counts.learn(side, &rows(side, numbers)?)?;
+        }
+    }
+    for numbers in numbers[RIGHT].chunks(TARGET_BATCH_ROWS) {
+        let copies = |row: usize| sides[RIGHT].copies(numbers[row]) as i64;
+        counts.add_right(&rows(RIGHT, numbers)?, copies, true)?;
+    }
+    for numbers in numbers[LEFT].chunks(TARGET_BATCH_ROWS) {
+        counts.set_left(&rows(LEFT, numbers)?, numbers, |_| true)?;
+    }
+    Ok(())
+}
+
+impl ChangelogJoin {
+    /// Prepares the index for rows that are about to be added. An empty index knows no masks, so
+    /// the first rows after a restore or after rows were dropped rebuild it.
+    pub(super) fn prepare_counts(&mut self, side: usize, arrived: &Arrived) -> Result<()> {
+        if let Some(Counting { counts, pairs_left: None }) = &mut self.counting
+            && counts.learn(side, &arrived.rows)?
+        {
+            rebuild(counts, &self.sides, &self.shape)?;
+        }
+        Ok(())
+    }
+
+    /// Joins rows by counting. Left rows get their `found`. For right rows, it returns the left rows
+    /// to [review](Self::review).
+    pub(super) fn count_matches(
+        &mut self,
+        side: usize,
+        arrived: &Arrived,
+        found: &mut [u32],
+    ) -> Result<Vec<u32>> {
+        let keeps_right = self.keeps(RIGHT);
+        let Some(Counting { counts, .. }) = &mut self.counting else { return Ok(Vec::new()) };
+        if side == RIGHT {
+            return counts.add_right(&arrived.rows, |row| arrived.weight(row).into(), keeps_right);
+        }
+        for (found, matched) in found.iter_mut().zip(counts.matched(&arrived.rows)?) {
+            *found = matched.into();
+        }
+        Ok(Vec::new())
+    }
+
+    /// Emits the changes of those stored left rows that have got their first match or lost their last.
+    pub(super) fn review(&mut self, numbers: &[u32], out: &mut Output) -> Result<()> {
+        let Some(Counting { counts, .. }) = &mut self.counting else { return Ok(()) };
+        let left = &mut self.sides[LEFT];
+        let matched = counts.matched(&left.gather(&self.shape.schemas[LEFT], numbers)?)?;
+        let mut turned = Turned::default();
+        for (number, matched) in numbers.iter().zip(matched) {
+            let partners = &mut left.partners[*number as usize];
+            if matched != (*partners > 0) {
+                *partners = matched.into();
+                let list = if matched { &mut turned.first } else { &mut turned.last };
+                list.push(*number);
+            }
+        }
+        left.mark(&turned.first);
+        left.mark(&turned.last);
+        self.emit_turned(LEFT, &turned, -1, out)?;
+        self.emit_turned(LEFT, &turned, 1, out)
+    }
+
+    /// Updates the index for left rows that have just been stored or removed.
+    pub(super) fn index_kept(&mut self, side: usize, arrived: &Arrived) -> Result<()> {
+        match &mut self.counting {
+            Some(Counting { counts, pairs_left: None }) if side == LEFT => {
+                let left = &self.sides[LEFT];
+                let numbers = left.numbers_of_last(arrived);
+                counts.set_left(&arrived.rows, &numbers, |number| left.copies(number) > 0)
+            }
+            _ => Ok(()),
+        }
+    }
+}

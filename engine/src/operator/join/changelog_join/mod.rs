@@ -1,0 +1,469 @@
+//! Streams joined without a bound on time.
+
+mod counting;
+mod transitions;
+
+use arrow::array::BooleanArray;
+use arrow::compute::filter_record_batch;
+
+use self::counting::Counting;
+use self::transitions::{Turned, count_partners};
+use super::probe::cursor::Cursor;
+use super::probe::keys::without_nulls;
+use super::probe::pairs::Pairs;
+use super::probe::repeats::Repeats;
+use super::probe::shape::{JoinShape, Role};
+use super::probe::weights::{changed, retractions_first, weighted};
+use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
+use super::store::horizon::Expiry;
+use super::store::side::{Arrived, Kept, KeptRows};
+use super::store::side_checkpoint::Side;
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::graph::{ChangelogJoinSpec, OperatorNode};
+use crate::hash::hash_keys;
+use crate::operator::AT_ONCE;
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+/// Joins each row with those of the other side that are there, and emits what changes.
+///
+/// What has come out is at all times the join of the rows that are there. A row that is taken back
+/// before it has come waits for that and changes nothing. Where rows come out because they have no
+/// partner, the number of partners is kept with each; batches change it by what they come to, so that
+/// a partner that is replaced at once is not missed in between.
+///
+/// Rows are kept for ever, unless state has a time to live: then they are forgotten without a word,
+/// and what was emitted of them stays. Once a side has ended, rows of the other one that are never
+/// taken back need not be kept.
+pub(crate) struct ChangelogJoin {
+    shape: JoinShape,
+    keys: [Vec<usize>; 2],
+    equal_nulls: bool,
+    sides: [Kept; 2],
+    has_ended: [bool; 2],
+    key_groups: u16,
+    probing: Option<Probing>,
+    repeats: Repeats,
+    counting: Option<Counting>,
+    backlog: Backlog,
+    /// Whether the input is ending, so that nothing may be put off.
+    is_ending: bool,
+    /// The latest processing time.
+    now: TimestampMs,
+    expiry: Option<Expiry>,
+}
+
+/// A batch that is being joined.
+struct Probing {
+    side: usize,
+    arrived: Arrived,
+    /// What comes out of its rows that a null keeps from having partners.
+    alone: Option<Batch>,
+    /// How many partners each row has found, where that counts.
+    found: Vec<u32>,
+    rest: Rest,
+}
+
+/// What is left to do for a batch.
+enum Rest {
+    /// The candidates from the cursor on. The number is that of the candidates before it.
+    Pairs(Cursor, usize),
+    /// The left rows to review, if the join is [counting].
+    Review(Vec<u32>),
+}
+
+impl ChangelogJoin {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where the join type is not supported, or rows are taken back that cannot be
+    /// compared.
+    pub(crate) fn new(
+        spec: &ChangelogJoinSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let shape = JoinShape::new(node, spec.join_type, &spec.on, spec.filter.as_ref())?
+            .with_equal_nulls(spec.equal_nulls);
+        let kept = |side: usize| {
+            let is_tracked = shape.roles[side].is_tracked();
+            Kept::new(
+                side,
+                &node.inputs[side],
+                spec.inputs[side],
+                is_tracked,
+                context.ttl_of(spec.ttl[side]),
+            )
+        };
+        let keys = <[_; 2]>::from(spec.on.iter().copied().unzip::<_, _, Vec<_>, Vec<_>>());
+        let sides = [kept(0)?, kept(1)?];
+        Ok(Self {
+            counting: Counting::new(&shape, spec.filter.as_ref(), &sides[1]),
+            repeats: Repeats::default(),
+            sides,
+            shape,
+            expiry: spec.horizon.map(|horizon| Expiry::new(horizon, &keys, context)),
+            keys,
+            equal_nulls: spec.equal_nulls,
+            has_ended: [false; 2],
+            key_groups: context.key_group_count,
+            probing: None,
+            backlog: Backlog::default(),
+            is_ending: false,
+            now: 0,
+        })
+    }
+
+    fn is_counting(&self) -> bool {
+        self.counting.as_ref().is_some_and(Counting::has_begun)
+    }
+
+    /// Takes the oldest rows of the backlog, with their side and the hashes of their keys.
+    fn next_rows(&mut self) -> Result<Option<(usize, Batch, Vec<u64>)>> {
+        let Some((side, mut batch)) = self.backlog.batches.pop_front() else { return Ok(None) };
+        let mut hashes = hash_keys(batch.rows(), &self.keys[side])?;
+        if self.is_counting() {
+            return Ok(Some((side, batch, hashes)));
+        }
+        self.sides[1 - side].prepare(hashes.len());
+        let rows = self.sides[1 - side].probes_until(&hashes, CANDIDATES_AT_ONCE);
+        if rows < hashes.len() {
+            self.backlog.batches.push_front((side, batch.slice(rows, hashes.len() - rows)));
+            batch = batch.slice(0, rows);
+            hashes.truncate(rows);
+        }
+        Ok(Some((side, batch, hashes)))
+    }
+
+    /// Begins to join these. What is taken back comes out first, so that whoever goes by a key sees the new row last.
+    fn begin(&mut self, out: &mut Output) -> Result<()> {
+        let Some((side, batch, hashes)) = self.next_rows()? else { return Ok(()) };
+        let (arrived, alone) = self.admit(side, batch, hashes, out)?;
+        self.prepare_counts(side, &arrived)?;
+        let arrived = self.sides[side].count(arrived, self.now)?;
+        let partners = &self.sides[side].partners;
+        let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
+        self.emit_alone(side, &arrived, -1, had_partner, out)?;
+        let rows = arrived.rows.num_rows();
+        let mut found = vec![0; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
+        let rest = if self.is_counting() {
+            Rest::Review(self.count_matches(side, &arrived, &mut found)?)
+        } else {
+            Rest::Pairs(Cursor::default(), 0)
+        };
+        self.probing = Some(Probing { side, arrived, alone, found, rest });
+        Ok(())
+    }
+
+    /// Emits what comes of about a batch of candidates, or keeps the rows where there are no more.
+    fn probe(&mut self, mut probing: Probing, out: &mut Output) -> Result<()> {
+        let (side, hashes) = (probing.side, &probing.arrived.hashes);
+        match &mut probing.rest {
+            Rest::Pairs(cursor, formed) => {
+                let find = |row: usize, pairs: &mut Pairs| {
+                    self.sides[1 - side].find(hashes[row], |it| pairs.push(row as u32, it));
+                };
+                if let Some(mut pairs) = cursor.next(hashes.len(), find) {
+                    *formed += pairs.len();
+                    self.backlog.candidates += pairs.len();
+                    self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
+                    self.probing = Some(probing);
+                    return Ok(());
+                }
+                self.counting.iter_mut().for_each(|it| it.note_pairs(hashes.len(), *formed));
+            }
+            Rest::Review(numbers) if !numbers.is_empty() => {
+                let some = numbers.split_off(numbers.len().saturating_sub(TARGET_BATCH_ROWS));
+                self.probing = Some(probing);
+                return self.review(&some, out);
+            }
+            Rest::Review(_) => {}
+        }
+        let Probing { arrived, alone, found, .. } = probing;
+        self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
+        if let Some(alone) = alone {
+            out.push(alone)?;
+        }
+        self.keep(side, arrived, found)
+    }
+
+    /// Tells whether all rows of a side are joined.
+    fn is_over(&self, side: usize) -> bool {
+        self.has_ended[side] && self.backlog.of_side(side).next().is_none()
+    }
+
+    /// Divides a batch into rows that may have partners and those that a null keeps from it, as they
+    /// come out; of these, it emits the retractions that need not wait.
+    fn admit(
+        &mut self,
+        side: usize,
+        batch: Batch,
+        hashes: Vec<u64>,
+        out: &mut Output,
+    ) -> Result<(Arrived, Option<Batch>)> {
+        let mut alone = None;
+        let mut batch = match &mut self.expiry {
+            Some(expiry) => expiry.admit(side, batch)?,
+            None => batch,
+        };
+        let keys = self.keys[side].iter().copied().filter(|_| !self.equal_nulls);
+        if let Some(valid) = without_nulls(batch.rows(), keys) {
+            if self.shape.roles[side].emits_unmatched() {
+                let others = batch.filter(&BooleanArray::new(!valid.inner(), None))?;
+                let [first, rest] = retractions_first(others)?
+                    .map(|part| part.with_rows(self.shape.alone(side, part.rows())?));
+                out.push(first?)?;
+                alone = Some(rest?);
+            }
+            batch = batch.filter(&BooleanArray::new(valid.into_inner(), None))?;
+        }
+        let (rows, weights) = batch.into_parts();
+        let weights = weights.filter(|weights| weights.values().contains(&-1));
+        if weights.is_some() && !self.sides[side].retracts() {
+            return Err(Error::Internal("ChangelogJoin is told of insertions only".to_owned()));
+        }
+        let hashes = if rows.num_rows() == hashes.len() {
+            hashes
+        } else {
+            hash_keys(&rows, &self.keys[side])?
+        };
+        let weights = weights.map(|weights| weights.values().to_vec());
+        Ok((Arrived { rows, hashes, weights, ids: Vec::new() }, alone))
+    }
+
+    /// Emits those of the probing rows that come out alone.
+    fn emit_alone(
+        &self,
+        side: usize,
+        arrived: &Arrived,
+        weight: i8,
+        has_partner: impl Fn(usize) -> bool,
+        out: &mut Output,
+    ) -> Result<()> {
+        let role = self.shape.roles[side];
+        if !role.is_tracked() || (weight < 0 && arrived.weights.is_none()) {
+            return Ok(());
+        }
+        for mark in [false, true].into_iter().filter(|mark| role.is_alone(*mark)) {
+            let comes = |row| Some(arrived.weight(row) == weight && has_partner(row) == mark);
+            let mask: BooleanArray = (0..arrived.rows.num_rows()).map(comes).collect();
+            if mask.true_count() > 0 {
+                let rows = filter_record_batch(&arrived.rows, &mask)
+                    .map_err(|error| Error::compute("divide the rows of a join", error))?;
+                out.push(weighted(
+                    self.shape.marked(self.shape.alone(side, &rows)?, mark)?,
+                    weight,
+                )?)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Emits what comes of candidates.
+    fn settle(
+        &mut self,
+        side: usize,
+        arrived: &Arrived,
+        pairs: &mut Pairs,
+        found: &mut [u32],
+        out: &mut Output,
+    ) -> Result<()> {
+        self.sides[1 - side].mark(&pairs.stored);
+        let (other, shape) = (1 - side, &self.shape);
+        let kept = &mut self.sides[other];
+        let decoded;
+        let (table, ids) = match &kept.rows {
+            KeptRows::Appended(appended) => (&appended.table, None),
+            KeptRows::Counted(counted) => {
+                decoded = counted.decode(pairs)?;
+                (&decoded.0, Some(&decoded.1))
+            }
+        };
+        shape.verify(side, &arrived.rows, table, pairs)?;
+        let joined = if shape.emits_pairs() && !pairs.is_empty() {
+            Some(changed(
+                shape.assemble(side, &arrived.rows, table, pairs)?,
+                arrived,
+                &pairs.probe,
+            )?)
+        } else {
+            None
+        };
+        let mut copies: Option<Vec<usize>> = None;
+        if let Some(ids) = ids {
+            pairs.stored.iter_mut().for_each(|stored| *stored = ids[*stored as usize]);
+            copies = Some(pairs.stored.iter().map(|id| kept.copies(*id)).collect());
+        }
+        let turned = if kept.is_tracked {
+            count_partners(arrived, pairs, &mut kept.partners)
+        } else {
+            Turned::default()
+        };
+        if !found.is_empty() {
+            for (pair, row) in pairs.probe.iter().enumerate() {
+                found[*row as usize] += copies.as_ref().map_or(1, |copies| copies[pair] as u32);
+            }
+        }
+        self.emit_turned(other, &turned, -1, out)?;
+        if let Some(joined) = joined {
+            self.repeats.push(joined, copies, out)?;
+        }
+        self.emit_turned(other, &turned, 1, out)
+    }
+
+    /// Tells whether rows of a side may find partners yet, or be taken back.
+    fn keeps(&self, side: usize) -> bool {
+        self.sides[side].retracts() || !self.is_over(1 - side)
+    }
+
+    /// Keeps the rows that are still needed.
+    fn keep(&mut self, side: usize, mut arrived: Arrived, mut found: Vec<u32>) -> Result<()> {
+        if !self.keeps(side) {
+            return Ok(());
+        }
+        // One partner that stays is enough.
+        let is_settled = matches!(self.shape.roles[side], Role::Semi | Role::Anti | Role::Mark)
+            && !self.sides.iter().any(Kept::retracts);
+        if is_settled && found.iter().any(|found| *found > 0) {
+            let rest = (0..found.len() as u32).filter(|row| found[*row as usize] == 0);
+            arrived = arrived.take(&rest.collect::<Vec<_>>())?;
+            found.retain(|found| *found == 0);
+        }
+        self.sides[side].keep(&arrived, &found, self.now)?;
+        self.index_kept(side, &arrived)
+    }
+
+    /// Visits the rows of both sides, with what their state goes by.
+    fn each_side(
+        &mut self,
+        mut visit: impl FnMut(&mut Kept, &mut Backlog, Side<'_>) -> Result<()>,
+    ) -> Result<()> {
+        self.sides.iter_mut().enumerate().try_for_each(|(number, kept)| {
+            let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
+            visit(
+                kept,
+                &mut self.backlog,
+                Side { number, schema, keys, key_groups: self.key_groups },
+            )
+        })
+    }
+}
+
+impl Operator for ChangelogJoin {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        self.now = now;
+        if self.backlog.push(port, batch) {
+            self.begin(out)?;
+        }
+        self.resume(out)
+    }
+
+    /// A row may meet one of any age.
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        if let Some(expiry) = self.expiry.as_mut().filter(|_| self.backlog.batches.is_empty()) {
+            expiry.advance(watermark, &mut self.sides)?;
+        }
+        self.is_ending |= watermark == Watermark::MAX;
+        self.resume(out)?;
+        Ok(if watermark == Watermark::MAX { watermark } else { Watermark::MIN })
+    }
+
+    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
+        for side in &mut self.sides {
+            if side.next_sweep().is_some_and(|sweep| sweep <= now) {
+                side.sweep(now);
+                self.counting.iter_mut().for_each(|counting| counting.counts.clear());
+            }
+        }
+        self.now = now;
+        self.backlog.candidates = 0;
+        self.begin(out)?;
+        self.resume(out).map(|()| None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.sides
+            .iter()
+            .filter_map(Kept::next_sweep)
+            .chain(self.backlog.batches.front().map(|_| AT_ONCE))
+            .min()
+    }
+
+    fn end(&mut self, port: usize, _out: &mut Output) -> Result<()> {
+        self.has_ended[port] = true;
+        self.counting.iter_mut().for_each(|counting| counting.counts.clear());
+        for side in 0..2 {
+            if self.is_over(1 - side) {
+                self.sides[side].forget_appended();
+            }
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        if !self.repeats.is_empty() {
+            self.repeats.emit(out)?;
+        } else if let Some(probing) = self.probing.take() {
+            self.probe(probing, out)?;
+        }
+        if self.probing.is_none() && (self.is_ending || self.backlog.is_full()) {
+            self.begin(out)?;
+        }
+        if self.probing.is_some() {
+            out.pause();
+        }
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.expiry.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
+        let write = if self.has_ended == [true; 2] { Kept::write_nothing } else { Kept::write };
+        self.each_side(|kept, backlog, side| {
+            backlog.write(side, writer)?;
+            write(kept, side, writer)
+        })
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.expiry.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
+        self.each_side(|kept, backlog, side| {
+            backlog.read(side, state)?;
+            kept.read(side, state)
+        })
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.sides.iter().map(Kept::memory_bytes).sum::<usize>()
+            + self.backlog.memory_bytes()
+            + self.counting.as_ref().map_or(0, |counting| counting.counts.memory_bytes())
+    }
+
+    fn counts(&self) -> Counts {
+        let expired_retractions = self.sides.iter().map(Kept::expired_retractions).sum();
+        let late_rows = self.expiry.as_ref().map_or(0, |it| it.lateness.counts.late_rows);
+        Counts { late_rows, expired_retractions, ..Counts::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,485 @@
+//! Append-only streams joined where their event times lie within an interval.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
+use arrow::buffer::ScalarBuffer;
+use arrow::compute::take_record_batch;
+
+use super::probe::cursor::Cursor;
+use super::probe::keys::{
+    SharedUnit, TimeColumn, split_by_mask, time_columns, without_late, without_nulls,
+};
+use super::probe::pairs::Pairs;
+use super::probe::shape::{JoinShape, Marked, Role};
+use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
+use super::store::checkpoint::{self, SideWriter};
+use super::store::side_checkpoint::Side;
+use super::store::table::Table;
+use crate::batch::Batch;
+use crate::graph::{IntervalJoinSpec, OperatorNode};
+use crate::hash::hash_keys;
+use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
+use crate::state::table::lists::Saved;
+use crate::state::table::watermarks::Passed;
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+/// Into how many slices a side's rows are cut that may still find partners.
+const SLICES: i64 = 4;
+/// Slices are no shorter than this, so that a short interval does not make tables of few rows.
+const SLICE_MS_MIN: i64 = 1000;
+
+/// Joins each row with the rows of the other side that came before it.
+///
+/// Each side keeps its rows in slices of event time, every one a table with an index of its own:
+/// a row that arrives probes the slices that its interval reaches, and a slice is dropped whole
+/// when the watermark says that no row to come reaches it. Rows at or below the watermark are
+/// late: dropped and counted.
+#[derive(Debug)]
+pub(crate) struct IntervalJoin {
+    shape: JoinShape,
+    keys: [Vec<usize>; 2],
+    times: [TimeColumn; 2],
+    unit: SharedUnit,
+    /// For each side, where the times of a row's partners lie, relative to the row's own; nowhere
+    /// where the first is behind the last.
+    reach: [(i64, i64); 2],
+    slice: i64,
+    sides: [BTreeMap<i64, SliceRows>; 2],
+    passed: Passed,
+    late_rows: u64,
+    writers: [SideWriter; 2],
+    probing: Option<Probing>,
+    backlog: Backlog,
+    /// The watermark that has come behind the backlog, and waits for it.
+    held: Option<Watermark>,
+    key_groups: u16,
+}
+
+/// A batch that is being joined.
+#[derive(Debug)]
+struct Probing {
+    side: usize,
+    arrived: Arrived,
+    /// The slices of the other side that it has yet to meet.
+    reached: Vec<i64>,
+    /// How far it has met the last of these.
+    cursor: Cursor,
+    /// Which rows have found a partner, where that counts.
+    found: Vec<bool>,
+}
+
+/// Rows of one side whose times fall into one slice.
+#[derive(Debug, Default)]
+struct SliceRows {
+    table: Table,
+    /// The time of each row.
+    times: Vec<i64>,
+    /// Whether each row has found a partner; empty where that does not count.
+    marks: Vec<bool>,
+    /// The same at the last snapshot.
+    saved_marks: Vec<bool>,
+    /// The last time among them.
+    last: Option<i64>,
+}
+
+/// Rows that arrive, with what is computed of them once.
+#[derive(Debug)]
+struct Arrived {
+    rows: RecordBatch,
+    hashes: Vec<u64>,
+    times: ScalarBuffer<i64>,
+}
+
+impl IntervalJoin {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where the join type is not supported or a time is no timestamp.
+    pub(crate) fn new(
+        spec: &IntervalJoinSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let shape = JoinShape::new(node, spec.join_type, &spec.on, spec.filter.as_ref())?;
+        let time_column =
+            |side: usize, column: usize| (node.inputs[side].field(column).data_type(), column);
+        let (unit, left_time, right_time) =
+            time_columns(time_column(0, spec.left_time), time_column(1, spec.right_time))?;
+        let (lower, upper) = (unit.of_ms(spec.lower_ms), unit.of_ms(spec.upper_ms));
+        let length = upper.saturating_sub(lower);
+        Ok(Self {
+            shape,
+            keys: [
+                spec.on.iter().map(|(left, _)| *left).collect(),
+                spec.on.iter().map(|(_, right)| *right).collect(),
+            ],
+            times: [left_time, right_time],
+            reach: [(upper.saturating_neg(), lower.saturating_neg()), (lower, upper)],
+            slice: (length / SLICES).max(unit.of_ms(SLICE_MS_MIN)),
+            unit,
+            sides: [BTreeMap::new(), BTreeMap::new()],
+            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            late_rows: 0,
+            writers: SideWriter::both(context.key_group_count),
+            probing: None,
+            backlog: Backlog::default(),
+            held: None,
+            key_groups: context.key_group_count,
+        })
+    }
+
+    fn side(&self, number: usize) -> Side<'_> {
+        let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
+        Side { number, schema, keys, key_groups: self.key_groups }
+    }
+
+    fn now(&self) -> i64 {
+        self.unit.of_ms(self.passed.for_all())
+    }
+
+    /// Takes out late rows, and those that have no partner because of a null.
+    fn admit(&mut self, side: usize, rows: &RecordBatch, out: &mut Output) -> Result<Arrived> {
+        let (mut rows, late) = self.without_late(side, rows)?;
+        self.late_rows += late;
+        let columns = self.keys[side].iter().copied().chain([self.times[side].column()]);
+        if let Some(valid) = without_nulls(&rows, columns) {
+            let (valid, alone) =
+                split_by_mask(&rows, &BooleanArray::new(valid.into_inner(), None))?;
+            if self.shape.roles[side].emits_unmatched() {
+                out.push(Batch::insert(self.shape.alone(side, &alone)?))?;
+            }
+            rows = valid;
+        }
+        let hashes = hash_keys(&rows, &self.keys[side])?;
+        let times = self.times[side].values(&rows)?;
+        Ok(Arrived { rows, hashes, times })
+    }
+
+    fn without_late(&self, side: usize, rows: &RecordBatch) -> Result<(RecordBatch, u64)> {
+        let (now, column) = (self.now(), self.times[side]);
+        if self.passed.is_even() {
+            return without_late(rows, column, |_, time| time <= now);
+        }
+        let hashes = hash_keys(rows, &self.keys[side])?;
+        let passed = |row: usize| self.unit.of_ms(self.passed.for_hash(hashes[row]));
+        without_late(rows, column, |row, time| time <= passed(row))
+    }
+
+    /// Returns the slices that rows of these times reach on the other side.
+    fn reached(&self, side: usize, times: &[i64]) -> RangeInclusive<i64> {
+        let (from, to) = self.reach[side];
+        let span = times.iter().min().zip(times.iter().max()).filter(|_| from <= to);
+        let Some((first, last)) = span else {
+            // An empty range that BTreeMap accepts does not exist: one that nothing lies in.
+            return i64::MIN..=i64::MIN;
+        };
+        let slice_of = |time: i64| time.div_euclid(self.slice);
+        slice_of(first.saturating_add(from))..=slice_of(last.saturating_add(to))
+    }
+
+    /// Begins to join the oldest rows of the backlog.
+    fn begin(&mut self, out: &mut Output) -> Result<()> {
+        let Some((side, batch)) = self.backlog.batches.pop_front() else { return Ok(()) };
+        let mut arrived = self.admit(side, batch.rows(), out)?;
+        let (all, numbers) = (arrived.rows.num_rows(), self.reached(side, &arrived.times));
+        if all == 0 {
+            return Ok(());
+        }
+        let (mut reached, mut tables) = (Vec::new(), Vec::new());
+        for (number, slice) in self.sides[1 - side].range_mut(numbers).rev() {
+            slice.table.prepare(all);
+            reached.push(*number);
+            tables.push(&slice.table);
+        }
+        let rows = Table::probes_until(&tables, &arrived.hashes, CANDIDATES_AT_ONCE);
+        if rows < all {
+            self.backlog
+                .batches
+                .push_front((side, Batch::insert(arrived.rows.slice(rows, all - rows))));
+            arrived = arrived.take(&(0..rows as u32).collect::<Vec<_>>())?;
+        }
+        let found = vec![false; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
+        self.probing = Some(Probing { side, arrived, reached, cursor: Cursor::default(), found });
+        Ok(())
+    }
+
+    /// Lets the watermark that has come pass, unless rows from before it wait; returns that of the output.
+    fn pass(&mut self, out: &mut Output) -> Result<Option<Watermark>> {
+        let Some(watermark) = self.held.take_if(|_| self.backlog.batches.is_empty()) else {
+            return Ok(None);
+        };
+        self.passed.advance(watermark.0);
+        (0..2).try_for_each(|side| self.expire(side, out))?;
+        Ok(Some(Watermark(watermark.0.saturating_sub(self.unit.to_ms(self.delay())))))
+    }
+
+    /// Joins rows with some more of what the other side holds; tells whether there was any.
+    fn probe(&mut self, probing: &mut Probing, out: &mut Output) -> Result<bool> {
+        let Probing { side, arrived: Arrived { rows, hashes, times }, reached, cursor, found } =
+            probing;
+        let (from, to) = self.reach[*side];
+        while let Some(slice) =
+            reached.last().and_then(|number| self.sides[1 - *side].get_mut(number))
+        {
+            let find = |row: usize, pairs: &mut Pairs| {
+                let (first, end) = (times[row].saturating_add(from), times[row].saturating_add(to));
+                if slice.last.is_some_and(|last| last >= first) {
+                    slice.table.find(hashes[row], |candidate| {
+                        if (first..=end).contains(&slice.times[candidate as usize]) {
+                            pairs.push(row as u32, candidate);
+                        }
+                    });
+                }
+            };
+            if let Some(pairs) = cursor.next(hashes.len(), find) {
+                self.backlog.candidates += pairs.len();
+                let table = Marked { table: &slice.table, marks: &mut slice.marks };
+                self.shape.settle(*side, rows, table, pairs, found, out)?;
+                return Ok(true);
+            }
+            reached.pop();
+            *cursor = Cursor::default();
+        }
+        Ok(false)
+    }
+
+    /// Keeps the rows for which partners may still come, and settles the others.
+    fn keep(
+        &mut self,
+        side: usize,
+        arrived: &Arrived,
+        found: &[bool],
+        out: &mut Output,
+    ) -> Result<()> {
+        let (now, (_, to)) = (self.now(), self.reach[side]);
+        let role = self.shape.roles[side];
+        let is_over = |time: i64| time.saturating_add(to) <= now;
+        let rows = &arrived.rows;
+        self.shape.settle_alone(side, rows, found, |row| is_over(arrived.times[row]), out)?;
+        let is_settled =
+            |row: usize| is_over(arrived.times[row]) || (found_counts_once(role) && found[row]);
+        if !(0..rows.num_rows()).any(is_settled) {
+            return self.insert(side, arrived, found);
+        }
+        let kept: Vec<u32> =
+            (0..rows.num_rows()).filter(|row| !is_settled(*row)).map(|row| row as u32).collect();
+        let found: Vec<bool> =
+            kept.iter().filter_map(|row| found.get(*row as usize)).copied().collect();
+        let arrived = arrived.take(&kept)?;
+        self.insert(side, &arrived, &found)
+    }
+
+    /// Puts rows into the slices of their times.
+    fn insert(&mut self, side: usize, arrived: &Arrived, found: &[bool]) -> Result<()> {
+        let slice_of = |time: i64| time.div_euclid(self.slice);
+        let (Some(first), Some(last)) = (arrived.times.iter().min(), arrived.times.iter().max())
+        else {
+            return Ok(());
+        };
+        if slice_of(*first) == slice_of(*last) {
+            let number = slice_of(*first);
+            return self.sides[side].entry(number).or_default().push(arrived, found);
+        }
+        let mut by_slice: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
+        for (row, time) in arrived.times.iter().enumerate() {
+            by_slice.entry(slice_of(*time)).or_default().push(row as u32);
+        }
+        for (number, rows) in by_slice {
+            let found: Vec<bool> =
+                rows.iter().filter_map(|row| found.get(*row as usize)).copied().collect();
+            let part = arrived.take(&rows)?;
+            self.sides[side].entry(number).or_default().push(&part, &found)?;
+        }
+        Ok(())
+    }
+
+    /// Drops the slices of a side that no row to come reaches.
+    fn expire(&mut self, side: usize, out: &mut Output) -> Result<()> {
+        let (now, (_, to)) = (self.now(), self.reach[side]);
+        while let Some(slice) = self.sides[side].first_entry() {
+            if slice.get().last.is_some_and(|last| last.saturating_add(to) > now) {
+                break;
+            }
+            let SliceRows { table, marks, .. } = slice.remove();
+            self.shape.settle_table(side, &table, &marks, out)?;
+        }
+        Ok(())
+    }
+
+    /// Returns how far the times of rows to come out may lie behind the watermark: a row to come
+    /// may meet one as old as the interval, and one without a partner leaves with its slice.
+    fn delay(&self) -> i64 {
+        let reached_back = self.reach.iter().map(|(from, _)| from.saturating_neg()).max();
+        let waits = self.shape.roles.iter().any(|role| role.emits_unmatched());
+        let waiting = if waits {
+            // A row waits until its own reach has passed, then for the rest of its slice.
+            let reached_on = self.reach.iter().map(|(_, to)| *to).max();
+            reached_on.unwrap_or(0).max(0).saturating_add(self.slice)
+        } else {
+            0
+        };
+        reached_back.unwrap_or(0).max(waiting).max(0)
+    }
+}
+
+/// Tells whether a row needs no further partner once it has found one.
+fn found_counts_once(role: Role) -> bool {
+    matches!(role, Role::Semi | Role::Anti)
+}
+
+impl Arrived {
+    fn take(&self, rows: &[u32]) -> Result<Self> {
+        let indices = UInt32Array::from_iter_values(rows.iter().copied());
+        let taken = take_record_batch(&self.rows, &indices)
+            .map_err(|error| Error::compute("divide the rows of a join", error))?;
+        Ok(Self {
+            rows: taken,
+            hashes: rows.iter().map(|row| self.hashes[*row as usize]).collect(),
+            times: rows.iter().map(|row| self.times[*row as usize]).collect(),
+        })
+    }
+}
+
+impl SliceRows {
+    /// Returns the rows and their marks. All are written anew where a saved one has found its first partner.
+    fn for_snapshot(&mut self) -> (&mut Table, &[bool]) {
+        if !self.marks.starts_with(&self.saved_marks) {
+            self.table.saved = Saved::Nothing;
+        }
+        self.saved_marks.clone_from(&self.marks);
+        (&mut self.table, &self.marks)
+    }
+
+    fn push(&mut self, arrived: &Arrived, found: &[bool]) -> Result<()> {
+        self.last = self.last.max(arrived.times.iter().max().copied());
+        self.times.extend_from_slice(&arrived.times);
+        self.marks.extend_from_slice(found);
+        self.table.push(&arrived.rows, &arrived.hashes)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes()
+            + self.times.capacity() * size_of::<i64>()
+            + 2 * self.marks.capacity()
+    }
+}
+
+impl Operator for IntervalJoin {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        port: usize,
+        batch: Batch,
+        _now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        if batch.weights().is_some() {
+            return Err(Error::Internal("an interval join takes no retractions".to_owned()));
+        }
+        if self.backlog.push(port, batch) {
+            self.begin(out)?;
+        }
+        self.resume(out)
+    }
+
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        self.held = Some(watermark);
+        if watermark == Watermark::MAX {
+            return self.resume(out).map(|()| watermark);
+        }
+        Ok(self.pass(out)?.unwrap_or(Watermark::MIN))
+    }
+
+    fn processing_time(
+        &mut self,
+        _now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        if self.backlog.batches.is_empty() {
+            return self.pass(out);
+        }
+        self.backlog.candidates = 0;
+        self.begin(out)?;
+        self.resume(out).map(|()| None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        (!self.backlog.batches.is_empty() || self.held.is_some()).then_some(AT_ONCE)
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        if let Some(mut probing) = self.probing.take() {
+            if self.probe(&mut probing, out)? {
+                out.pause();
+                self.probing = Some(probing);
+                return Ok(());
+            }
+            self.keep(probing.side, &probing.arrived, &probing.found, out)?;
+        }
+        let is_ending = self.held == Some(Watermark::MAX);
+        if self.backlog.is_full() || is_ending && !self.backlog.batches.is_empty() {
+            out.pause();
+            self.begin(out)?;
+        } else if is_ending {
+            self.pass(out)?;
+        }
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        for side in 0..2 {
+            let tables = self.sides[side].values_mut().map(SliceRows::for_snapshot).collect();
+            self.writers[side].write(tables, &self.keys[side], writer)?;
+            self.backlog.write(self.side(side), writer)?;
+        }
+        self.passed.write(writer)
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.passed.restore(state)?;
+        for side in 0..2 {
+            let mut backlog = Backlog::default();
+            backlog.read(self.side(side), state)?;
+            self.backlog.batches.extend(backlog.batches);
+            let is_tracked = self.shape.roles[side].is_tracked();
+            for (rows, found) in checkpoint::read(side, &self.shape.schemas[side], state)? {
+                let hashes = hash_keys(&rows, &self.keys[side])?;
+                let times = self.times[side].values(&rows)?;
+                let found = if is_tracked { found } else { Vec::new() };
+                self.insert(side, &Arrived { rows, hashes, times }, &found)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.sides.iter().flat_map(BTreeMap::values).map(SliceRows::memory_bytes).sum::<usize>()
+            + self.backlog.memory_bytes()
+    }
+
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, ..Counts::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests;

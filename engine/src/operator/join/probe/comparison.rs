@@ -1,0 +1,101 @@
+//! Recognises the predicates that the planner makes of IN and NOT IN.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, FieldRef, SchemaRef};
+use datafusion::common::ScalarValue;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNullExpr, Literal};
+use datafusion::physical_expr::utils::collect_columns;
+use datafusion::physical_expr::{PhysicalExprRef, split_conjunction};
+
+/// With more operands, the combinations of NULLs are too many to index.
+const OPERANDS_MAX: usize = 4;
+
+/// Which operands of a row are NULL, one bit for each.
+pub(crate) type NullMask = u8;
+
+/// A predicate `(l1 = r1 AND l2 = r2 …) IS NOT FALSE` or `… IS NULL` over a left and a right row.
+/// The default has no operands and holds for all rows.
+#[derive(Debug, Default)]
+pub(crate) struct Comparison {
+    /// The left and right operands, each over the columns of its own side.
+    pub(crate) operands: [Vec<PhysicalExprRef>; 2],
+    /// The types that both sides share.
+    pub(crate) fields: Vec<FieldRef>,
+    /// Whether it is `IS NULL`, which does not hold if all operands are equal.
+    needs_null: bool,
+}
+
+impl Comparison {
+    /// Recognises a predicate over the left columns followed by the right columns.
+    pub(crate) fn of(predicate: &PhysicalExprRef, schemas: &[SchemaRef; 2]) -> Option<Self> {
+        let (equalities, needs_null) = if let Some(test) = predicate.downcast_ref::<IsNullExpr>() {
+            (test.arg(), true)
+        } else {
+            let [tested, value] = operands_of(predicate, Operator::IsDistinctFrom)?;
+            let value = value.downcast_ref::<Literal>()?.value();
+            (*value == ScalarValue::Boolean(Some(false))).then_some((tested, false))?
+        };
+        let mut comparison = Self { needs_null, ..Self::default() };
+        let left_columns = schemas[0].fields().len();
+        for equality in split_conjunction(equalities) {
+            let [one, other] = operands_of(equality, Operator::Eq)?;
+            let (left, right) = match [one, other].map(|it| side_of(it, left_columns)) {
+                [Some(0), Some(1)] => (one, other),
+                [Some(1), Some(0)] => (other, one),
+                _ => return None,
+            };
+            let right = shifted(right, left_columns)?;
+            let field = left.return_field(&schemas[0]).ok()?;
+            let data_type = right.data_type(&schemas[1]).ok()?;
+            if *field.data_type() != data_type || !is_plain(&data_type) {
+                return None;
+            }
+            comparison.operands[0].push(Arc::clone(left));
+            comparison.operands[1].push(right);
+            comparison.fields.push(field);
+        }
+        (comparison.fields.len() <= OPERANDS_MAX).then_some(comparison)
+    }
+
+    /// Tells whether rows with these NULLs match if their other operands are equal.
+    pub(crate) fn can_match(&self, nulls: NullMask) -> bool {
+        nulls != 0 || !self.needs_null
+    }
+}
+
+/// Tells whether values of a type are equal exactly if GROUP BY puts them into one group.
+pub(crate) fn is_plain(data_type: &DataType) -> bool {
+    !data_type.is_nested() && !matches!(data_type, DataType::Null | DataType::Dictionary(..))
+}
+
+fn operands_of(expr: &PhysicalExprRef, operator: Operator) -> Option<[&PhysicalExprRef; 2]> {
+    let binary = expr.downcast_ref::<BinaryExpr>().filter(|it| *it.op() == operator)?;
+    Some([binary.left(), binary.right()])
+}
+
+/// Returns the side of a deterministic expression that reads columns of exactly one side.
+fn side_of(expr: &PhysicalExprRef, left_columns: usize) -> Option<usize> {
+    if expr.exists(|part| Ok(part.is_volatile_node())).ok()? {
+        return None;
+    }
+    let mut sides = collect_columns(expr).into_iter().map(|it| it.index() >= left_columns);
+    let first = sides.next()?;
+    sides.all(|side| side == first).then_some(usize::from(first))
+}
+
+/// Renumbers the columns of an expression over the right side from 0.
+fn shifted(expr: &PhysicalExprRef, left_columns: usize) -> Option<PhysicalExprRef> {
+    let shifted = Arc::clone(expr).transform_up(|part| {
+        Ok(match part.downcast_ref::<Column>() {
+            Some(column) => {
+                let column = Column::new(column.name(), column.index() - left_columns);
+                Transformed::yes(Arc::new(column) as PhysicalExprRef)
+            }
+            None => Transformed::no(part),
+        })
+    });
+    shifted.ok().map(|it| it.data)
+}

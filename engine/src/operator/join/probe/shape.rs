@@ -1,0 +1,375 @@
+//! Which pairs join, and what their output looks like.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
+use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::common::JoinType;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::utils::collect_columns;
+
+use super::keys::{equal, not_distinct};
+use super::match_counts::MatchCounts;
+use super::pairs::{Pairs, Picked, Stored};
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use crate::graph::{OperatorNode, OperatorSpec};
+use crate::operator::Output;
+use crate::operator::join::store::table::Table;
+use crate::work;
+use crate::{Error, Result};
+
+/// What becomes of the rows of one side.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// They appear in pairs only.
+    Inner,
+    /// Those without a partner appear with nulls for the other side.
+    Outer,
+    /// Those with a partner appear, once and alone.
+    Semi,
+    /// Those without a partner appear alone.
+    Anti,
+    /// All appear, once and alone, with a last column that tells whether they have a partner.
+    Mark,
+}
+
+impl Role {
+    /// Tells whether it counts whether a row has found a partner.
+    pub(crate) fn is_tracked(self) -> bool {
+        self != Self::Inner
+    }
+
+    /// Tells whether rows appear because they have found no partner.
+    pub(crate) fn emits_unmatched(self) -> bool {
+        matches!(self, Self::Outer | Self::Anti | Self::Mark)
+    }
+
+    /// Tells whether a row appears alone, given whether it has a partner.
+    pub(crate) fn is_alone(self, has_partner: bool) -> bool {
+        match self {
+            Self::Inner => false,
+            Self::Outer | Self::Anti => !has_partner,
+            Self::Semi => has_partner,
+            Self::Mark => true,
+        }
+    }
+}
+
+/// Says of two sides' rows which join, and what comes out.
+#[derive(Debug)]
+pub(crate) struct JoinShape {
+    /// What becomes of the left and right rows.
+    pub(crate) roles: [Role; 2],
+    /// The columns of each side.
+    pub(crate) schemas: [SchemaRef; 2],
+    /// The columns of each side that must be equal.
+    keys: [Vec<usize>; 2],
+    equal_nulls: bool,
+    filter: Option<PairFilter>,
+    output: SchemaRef,
+}
+
+impl JoinShape {
+    /// Makes the shape of an operator's join.
+    ///
+    /// # Errors
+    /// `Invalid` for a join type that is not supported, `Internal` where the node does not have
+    /// two inputs.
+    pub(crate) fn new(
+        node: &OperatorNode,
+        join_type: JoinType,
+        on: &[(usize, usize)],
+        filter: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> Result<Self> {
+        let [left, right] = node.inputs.as_slice() else {
+            let inputs = node.inputs.len();
+            return Err(Error::Internal(format!("a join has two inputs, not {inputs}")));
+        };
+        if join_type == JoinType::LeftMark && !matches!(node.spec, OperatorSpec::ChangelogJoin(_)) {
+            return Err(Error::Invalid(format!("{join_type} joins are not supported")));
+        }
+        Ok(Self {
+            roles: roles(join_type)?,
+            schemas: [left.clone(), right.clone()],
+            keys: [
+                on.iter().map(|(left, _)| *left).collect(),
+                on.iter().map(|(_, right)| *right).collect(),
+            ],
+            equal_nulls: false,
+            filter: filter.map(|expr| PairFilter::new(expr, left, right)).transpose()?,
+            output: node.output.clone(),
+        })
+    }
+
+    /// Tells whether nulls are equal where keys are compared.
+    pub(crate) fn with_equal_nulls(self, equal_nulls: bool) -> Self {
+        Self { equal_nulls, ..self }
+    }
+
+    /// Tells whether pairs come out.
+    pub(crate) fn emits_pairs(&self) -> bool {
+        !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti | Role::Mark))
+    }
+
+    /// Returns an index that does the join without pairs, if it emits left rows only and its `filter`
+    /// allows that.
+    pub(crate) fn match_counts(
+        &self,
+        filter: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> Option<MatchCounts> {
+        if self.emits_pairs() || !self.roles[0].is_tracked() {
+            return None;
+        }
+        let keys = [0, 1].map(|side| {
+            let column = |key: &usize| -> Arc<dyn PhysicalExpr> {
+                Arc::new(Column::new(self.schemas[side].field(*key).name(), *key))
+            };
+            self.keys[side].iter().map(column).collect()
+        });
+        MatchCounts::new(&self.schemas, keys, self.equal_nulls, filter)
+    }
+
+    /// Keeps the candidates that join. `rows` are of side `side`, the table of the other.
+    pub(crate) fn verify(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        table: &Table,
+        pairs: &mut Pairs,
+    ) -> Result<()> {
+        work::count(pairs.len());
+        for (probe_key, stored_key) in self.keys[side].iter().zip(&self.keys[1 - side]) {
+            let probe = Picked::of_batch(rows, &pairs.probe).column(*probe_key)?;
+            let stored = Picked::of_table(table, &pairs.stored).column(*stored_key)?;
+            let compare = if self.equal_nulls { not_distinct } else { equal };
+            pairs.retain(&compare(&probe, &stored)?);
+        }
+        if let Some(filter) = &self.filter
+            && !pairs.is_empty()
+        {
+            let probe = Picked::of_batch(rows, &pairs.probe);
+            let stored = Picked::of_table(table, &pairs.stored);
+            let [left, right] = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
+            pairs.retain(&filter.evaluate(left, right, pairs.len())?);
+        }
+        Ok(())
+    }
+
+    /// Puts pairs together: the left columns, then the right ones.
+    pub(crate) fn assemble(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        table: &Table,
+        pairs: &Pairs,
+    ) -> Result<RecordBatch> {
+        let probe = Picked::of_batch(rows, &pairs.probe);
+        let stored = Picked::of_table(table, &pairs.stored);
+        let sides = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
+        let mut columns = Vec::with_capacity(self.output.fields().len());
+        for (schema, picked) in self.schemas.iter().zip(sides) {
+            for index in 0..schema.fields().len() {
+                columns.push(picked.column(index)?);
+            }
+        }
+        self.output_rows(columns, pairs.len())
+    }
+
+    /// Makes output of rows of one side that come out alone: with nulls for the other side in an
+    /// outer join, as they are in a semi or anti join.
+    pub(crate) fn alone(&self, side: usize, rows: &RecordBatch) -> Result<RecordBatch> {
+        let count = rows.num_rows();
+        let mut columns = rows.columns().to_vec();
+        if self.roles[side] == Role::Outer {
+            let other = self.schemas[1 - side].fields();
+            let nulls = other.iter().map(|field| new_null_array(field.data_type(), count));
+            columns = if side == 0 {
+                columns.into_iter().chain(nulls).collect()
+            } else {
+                nulls.chain(columns).collect()
+            };
+        }
+        if self.roles[side] == Role::Mark {
+            columns.push(Arc::new(BooleanArray::from(vec![false; count])));
+        }
+        self.output_rows(columns, count)
+    }
+
+    /// Says of rows that come out [alone](Self::alone) whether they have a partner, where the join shows it.
+    pub(crate) fn marked(&self, rows: RecordBatch, has_partner: bool) -> Result<RecordBatch> {
+        if !has_partner || !self.roles.contains(&Role::Mark) {
+            return Ok(rows);
+        }
+        let (_, mut columns, count) = rows.into_parts();
+        columns.pop();
+        columns.push(Arc::new(BooleanArray::from(vec![true; count])));
+        self.output_rows(columns, count)
+    }
+
+    /// Gathers rows of a table that come out alone.
+    pub(crate) fn stored_alone(
+        &self,
+        side: usize,
+        table: &Table,
+        stored: &[Stored],
+    ) -> Result<RecordBatch> {
+        self.alone(side, &table.gather(&self.schemas[side], stored)?)
+    }
+
+    fn output_rows(&self, columns: Vec<ArrayRef>, count: usize) -> Result<RecordBatch> {
+        record_batch(self.output.clone(), columns, count)
+            .map_err(|error| Error::compute("put joined rows together", error))
+    }
+
+    /// Settles candidates: keeps those that join, emits what comes of them, and notes who has
+    /// found a partner. `rows` are of side `side`; the table is of the other.
+    pub(crate) fn settle(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        Marked { table, marks }: Marked<'_>,
+        mut pairs: Pairs,
+        found: &mut [bool],
+        out: &mut Output,
+    ) -> Result<()> {
+        self.verify(side, rows, table, &mut pairs)?;
+        if self.emits_pairs() && !pairs.is_empty() {
+            out.push(Batch::insert(self.assemble(side, rows, table, &pairs)?))?;
+        }
+        if self.roles[side].is_tracked() {
+            pairs.probe.iter().for_each(|row| found[*row as usize] = true);
+        }
+        if self.roles[1 - side].is_tracked() {
+            let mut newly = pairs.stored;
+            newly.retain(|row| !std::mem::replace(&mut marks[*row as usize], true));
+            if self.roles[1 - side] == Role::Semi && !newly.is_empty() {
+                out.push(Batch::insert(self.stored_alone(1 - side, table, &newly)?))?;
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Emits the probing rows that come out alone, now that it is known which found a partner:
+    /// semi rows with one, and where no partner can come any more (`is_final`) outer and anti
+    /// rows without one.
+    pub(crate) fn settle_alone(
+        &self,
+        side: usize,
+        rows: &RecordBatch,
+        found: &[bool],
+        is_final: impl Fn(usize) -> bool,
+        out: &mut Output,
+    ) -> Result<()> {
+        let role = self.roles[side];
+        let comes_out = |row: usize| role.is_alone(found[row]) && (found[row] || is_final(row));
+        if role == Role::Inner {
+            return Ok(());
+        }
+        let mask: BooleanArray = (0..rows.num_rows()).map(|row| Some(comes_out(row))).collect();
+        if mask.true_count() > 0 {
+            let rows = arrow::compute::filter_record_batch(rows, &mask)
+                .map_err(|error| Error::compute("divide the rows of a join", error))?;
+            out.push(Batch::insert(self.alone(side, &rows)?))?;
+        }
+        Ok(())
+    }
+
+    /// Emits the rows of a table that never found a partner, where the join shows them.
+    pub(crate) fn settle_table(
+        &self,
+        side: usize,
+        table: &Table,
+        marks: &[bool],
+        out: &mut Output,
+    ) -> Result<()> {
+        if !self.roles[side].emits_unmatched() {
+            return Ok(());
+        }
+        let unmatched = marks.iter().enumerate().filter(|(_, found)| !**found);
+        let stored: Vec<Stored> = unmatched.map(|(row, _)| row as u32).collect();
+        for stored in stored.chunks(TARGET_BATCH_ROWS) {
+            out.push(Batch::insert(self.stored_alone(side, table, stored)?))?;
+        }
+        Ok(())
+    }
+}
+
+/// A table that is probed, with a mark for each row that has found a partner; without marks
+/// where that does not count.
+#[derive(Debug)]
+pub(crate) struct Marked<'a> {
+    pub(crate) table: &'a Table,
+    pub(crate) marks: &'a mut [bool],
+}
+
+fn roles(join_type: JoinType) -> Result<[Role; 2]> {
+    use Role::{Anti, Inner, Mark, Outer, Semi};
+    match join_type {
+        JoinType::Inner => Ok([Inner, Inner]),
+        JoinType::Left => Ok([Outer, Inner]),
+        JoinType::Right => Ok([Inner, Outer]),
+        JoinType::Full => Ok([Outer, Outer]),
+        JoinType::LeftSemi => Ok([Semi, Inner]),
+        JoinType::RightSemi => Ok([Inner, Semi]),
+        JoinType::LeftAnti => Ok([Anti, Inner]),
+        JoinType::RightAnti => Ok([Inner, Anti]),
+        JoinType::LeftMark => Ok([Mark, Inner]),
+        JoinType::RightMark => Err(Error::Invalid(format!("{join_type} joins are not supported"))),
+    }
+}
+
+/// A condition over left ++ right columns, of which only those that it reads are gathered.
+#[derive(Debug)]
+struct PairFilter {
+    expr: Arc<dyn PhysicalExpr>,
+    /// The columns that it reads, as indices into left ++ right.
+    columns: Vec<usize>,
+    left_columns: usize,
+    schema: SchemaRef,
+}
+
+impl PairFilter {
+    fn new(expr: &Arc<dyn PhysicalExpr>, left: &SchemaRef, right: &SchemaRef) -> Result<Self> {
+        let mut columns: Vec<usize> =
+            collect_columns(expr).into_iter().map(|column| column.index()).collect();
+        columns.sort_unstable();
+        columns.dedup();
+        let both: Vec<_> = left.fields().iter().chain(right.fields()).cloned().collect();
+        if columns.last().is_some_and(|last| *last >= both.len()) {
+            return Err(Error::Internal(format!("{expr} reads beyond {} columns", both.len())));
+        }
+        let narrowed = Arc::clone(expr).transform_down(|expr| {
+            let Some(column) = expr.downcast_ref::<Column>() else {
+                return Ok(Transformed::no(expr));
+            };
+            let index = columns.binary_search(&column.index()).expect("columns were collected");
+            Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as _))
+        });
+        let expr =
+            narrowed.map_err(|error| Error::compute("narrow the condition of a join", error))?.data;
+        let fields: Vec<_> = columns.iter().map(|column| both[*column].clone()).collect();
+        let schema = Arc::new(Schema::new(fields));
+        Ok(Self { expr, columns, left_columns: left.fields().len(), schema })
+    }
+
+    fn evaluate(
+        &self,
+        left: &Picked<'_>,
+        right: &Picked<'_>,
+        count: usize,
+    ) -> Result<BooleanArray> {
+        let columns = self.columns.iter().map(|index| match index.checked_sub(self.left_columns) {
+            None => left.column(*index),
+            Some(index) => right.column(index),
+        });
+        let failed = |error| Error::expression(&self.expr, &self.schema, error);
+        let columns = columns.collect::<Result<Vec<_>>>()?;
+        let rows = record_batch(self.schema.clone(), columns, count)
+            .map_err(|error| Error::compute("gather the rows of a join", error))?;
+        let result = self.expr.evaluate(&rows).and_then(|value| value.into_array(count));
+        Ok(result.map_err(failed)?.as_boolean().clone())
+    }
+}

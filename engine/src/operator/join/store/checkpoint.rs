@@ -1,0 +1,91 @@
+//! How the rows of a join are written into checkpoints and read back.
+
+use std::sync::Arc;
+
+use arrow::array::{AsArray, BooleanArray, RecordBatch};
+use arrow::datatypes::SchemaRef;
+
+use super::table::Table;
+use crate::hash::hash_keys;
+use crate::hash::key_group;
+use crate::state::table::columns::with_column;
+use crate::state::table::lists::Lists;
+use crate::state::{StateReader, StateWriter};
+use crate::{Error, Result};
+
+const VERSION: u16 = 1;
+const FOUND: &str = "__found";
+
+/// The names of the sides' tables.
+pub(crate) const SIDES: [&str; 2] = ["left", "right"];
+
+/// Writes the tables of one side, each of which a watermark will drop as a whole.
+#[derive(Debug)]
+pub(crate) struct SideWriter {
+    lists: Lists,
+    key_groups: u16,
+}
+
+impl SideWriter {
+    /// Makes those of both sides, for a job of so many key groups.
+    pub(crate) fn both(key_groups: u16) -> [Self; 2] {
+        SIDES.map(|name| Self { lists: Lists::new(name, VERSION), key_groups })
+    }
+
+    /// Writes what is new of tables. With each comes which rows have found a partner, where that counts; key groups
+    /// follow from the columns `keys`.
+    pub(crate) fn write(
+        &mut self,
+        mut tables: Vec<(&mut Table, &[bool])>,
+        keys: &[usize],
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        self.lists.begin(tables.iter_mut().map(|(table, _)| &mut table.saved), writer)?;
+        for (table, marks) in tables {
+            for (first, rows) in table.take_unsaved() {
+                let groups = hash_keys(&rows, keys)?
+                    .iter()
+                    .map(|hash| key_group(*hash, self.key_groups))
+                    .collect();
+                let found =
+                    (first..first + rows.num_rows()).map(|row| marks.get(row) == Some(&true));
+                let rows =
+                    with_column(rows, FOUND, Arc::new(BooleanArray::new(found.collect(), None)))?;
+                self.lists.write(table.saved, rows, Some(groups), writer)?;
+            }
+        }
+        writer.gather()
+    }
+}
+
+/// Reads a side's rows back, each batch with the marks of those that have found a partner.
+///
+/// # Errors
+/// `Restore` where the columns are not those of the side.
+pub(crate) fn read(
+    side: usize,
+    schema: &SchemaRef,
+    state: &StateReader,
+) -> Result<Vec<(RecordBatch, Vec<bool>)>> {
+    let batches = state.keyed(SIDES[side], VERSION)?;
+    batches.iter().map(|rows| split_found(side, schema, rows)).collect()
+}
+
+fn split_found(
+    side: usize,
+    schema: &SchemaRef,
+    rows: &RecordBatch,
+) -> Result<(RecordBatch, Vec<bool>)> {
+    let restore = |reason: String| Error::Restore {
+        what: format!("the {} rows of a join", SIDES[side]),
+        reason,
+    };
+    let columns = schema.fields().len();
+    if rows.num_columns() != columns + 1 {
+        return Err(restore(format!("{} columns instead of {columns}", rows.num_columns() - 1)));
+    }
+    let found = rows.column(columns).as_boolean().values().iter().collect();
+    let rows = RecordBatch::try_new(schema.clone(), rows.columns()[..columns].to_vec())
+        .map_err(|error| restore(error.to_string()))?;
+    Ok((rows, found))
+}

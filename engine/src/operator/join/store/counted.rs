@@ -1,0 +1,196 @@
+//! Rows that may be taken back, each with how often it is there.
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+
+use super::side::Arrived;
+use super::table::Table;
+use crate::batch::columns::conform;
+use crate::batch::record_batch;
+use crate::hash::hash_columns;
+use crate::operator::join::probe::pairs::Pairs;
+use crate::state::StateWriter;
+use crate::state::memory::hash_chains::Chains;
+use crate::state::memory::pages::Pages;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::time::TimestampMs;
+use crate::{Error, Result};
+
+/// Rows of one side of a join whose stream takes rows back.
+///
+/// A row may be taken back before it has come. It is then there a negative number of times, which
+/// is as good as not at all, until it has come.
+pub(crate) struct CountedRows {
+    schema: SchemaRef,
+    /// Each row once.
+    pub(crate) table: KeyedTable,
+    /// The rows that are there, by the hash of their keys.
+    index: Chains,
+    copies: Pages<Copies>,
+    pub(crate) expired_retractions: u64,
+    /// Of the batch at hand.
+    hashes: Vec<u64>,
+    ids: Vec<u32>,
+}
+
+/// How often a row is there.
+#[derive(Debug, Clone, Copy, Default)]
+struct Copies {
+    /// How often it came, less how often it was taken back.
+    count: i32,
+    /// With how many of them the other side was joined.
+    joined: i32,
+}
+
+impl CountedRows {
+    /// Starts without rows; the keys of `table` are whole rows of `schema`.
+    pub(crate) fn new(schema: &SchemaRef, table: KeyedTable) -> Self {
+        Self {
+            schema: schema.clone(),
+            table,
+            index: Chains::default(),
+            copies: Pages::default(),
+            expired_retractions: 0,
+            hashes: Vec::new(),
+            ids: Vec::new(),
+        }
+    }
+
+    /// Counts rows. Returns those that make a difference to the other side, with their numbers: a row
+    /// that comes and goes within the batch makes none, nor does one that was taken back before.
+    pub(crate) fn count(&mut self, arrived: Arrived, now: TimestampMs) -> Result<Arrived> {
+        self.intern(&arrived.rows)?;
+        self.table.mark(&self.ids);
+        self.table.renew(&self.ids, now);
+        for (row, id) in self.ids.iter().enumerate() {
+            let count = &mut self.copies[*id as usize].count;
+            if *count == 0 && arrived.weight(row) < 0 && self.table.expires() {
+                self.expired_retractions += 1;
+                continue;
+            }
+            *count = count.checked_add(arrived.weight(row).into()).ok_or_else(|| {
+                Error::Internal("a row of a join is there more than 2^31 times".to_owned())
+            })?;
+        }
+        let mut telling = Vec::with_capacity(self.ids.len());
+        for (row, id) in self.ids.iter().enumerate() {
+            let copies = &mut self.copies[*id as usize];
+            let missing = copies.count.max(0) - copies.joined;
+            let weight = i32::from(arrived.weight(row));
+            if missing.signum() != weight {
+                continue;
+            }
+            if copies.joined == 0 {
+                self.index.insert(*id, arrived.hashes[row]);
+            }
+            copies.joined += weight;
+            if copies.joined == 0 {
+                self.index.remove(*id);
+            }
+            telling.push(row as u32);
+        }
+        let ids = telling.iter().map(|row| self.ids[*row as usize]).collect();
+        Ok(Arrived { ids, ..arrived.take(&telling)? })
+    }
+
+    fn intern(&mut self, rows: &RecordBatch) -> Result<()> {
+        hash_columns(rows.columns(), &mut self.hashes)?;
+        self.table.intern(rows.num_rows(), rows.columns(), &self.hashes, &mut self.ids)?;
+        self.copies.grow(self.table.id_bound(), Copies::default);
+        Ok(())
+    }
+
+    /// Returns a bound that all numbers are below.
+    pub(crate) fn bound(&self) -> usize {
+        self.table.id_bound()
+    }
+
+    /// Returns the numbers of the rows that are there.
+    pub(crate) fn numbers(&self) -> Vec<u32> {
+        (0..self.copies.len() as u32).filter(|id| self.joined(*id) > 0).collect()
+    }
+
+    /// Frees the rows of the last batch that are not there any more.
+    pub(crate) fn free_gone(&mut self) {
+        for id in &self.ids {
+            if self.copies[*id as usize].count == 0 {
+                self.table.free(*id);
+            }
+        }
+    }
+
+    /// Visits the rows with this hash of their keys.
+    #[inline]
+    pub(crate) fn find(&self, hash: u64, visit: impl FnMut(u32)) {
+        self.index.find(hash, visit);
+    }
+
+    /// Returns the stored rows of pairs as a table, which the pairs name from then on, and the number
+    /// of each.
+    pub(crate) fn decode(&self, pairs: &mut Pairs) -> Result<(Table, Vec<u32>)> {
+        let places = (0..pairs.len() as u32).collect();
+        let ids = std::mem::replace(&mut pairs.stored, places);
+        let mut table = Table::default();
+        table.push(&self.rows(&ids)?, &vec![0; ids.len()])?;
+        Ok((table, ids))
+    }
+
+    /// Returns rows by their numbers.
+    pub(crate) fn rows(&self, ids: &[u32]) -> Result<RecordBatch> {
+        let columns = self.table.keys(ids)?.into_iter().zip(self.schema.fields());
+        let columns = columns.map(|(column, field)| conform(column, field));
+        let columns = columns.collect::<Result<_>>()?;
+        record_batch(self.schema.clone(), columns, ids.len())
+            .map_err(|error| Error::compute("read the rows of a join", error))
+    }
+
+    /// Returns how many copies of a row the other side has been joined with.
+    pub(crate) fn joined(&self, id: u32) -> usize {
+        // It is never below 0.
+        self.copies[id as usize].joined as usize
+    }
+
+    /// Begins a snapshot. Returns the rows that have changed, those taken back before they have come as well.
+    pub(crate) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
+        let mut ids = self.table.take_changes(writer)?;
+        ids.retain(|id| self.copies.len() > *id as usize && self.copies[*id as usize].count != 0);
+        Ok(ids)
+    }
+
+    /// Returns how often a row came, less how often it was taken back.
+    pub(crate) fn copies(&self, id: u32) -> i32 {
+        self.copies[id as usize].count
+    }
+
+    /// Puts rows in that were there before a restore, with their copies; returns their numbers.
+    pub(crate) fn restore(
+        &mut self,
+        rows: &RecordBatch,
+        hashes: &[u64],
+        copies: &[i32],
+    ) -> Result<Vec<u32>> {
+        self.intern(rows)?;
+        for ((id, hash), count) in self.ids.iter().zip(hashes).zip(copies) {
+            self.copies[*id as usize] = Copies { count: *count, joined: (*count).max(0) };
+            if *count > 0 {
+                self.index.insert(*id, *hash);
+            }
+        }
+        Ok(self.ids.clone())
+    }
+
+    /// Forgets the rows that have outlived their time.
+    pub(crate) fn sweep(&mut self, now: TimestampMs) {
+        for id in self.table.expired(now) {
+            if std::mem::take(&mut self.copies[id as usize]).joined > 0 {
+                self.index.remove(id);
+            }
+            self.table.free(id);
+        }
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes() + self.index.memory_bytes() + self.copies.memory_bytes()
+    }
+}

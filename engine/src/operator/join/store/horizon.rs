@@ -1,0 +1,64 @@
+//! Rows of one side of a join that no row to come reaches.
+
+use arrow::compute::max;
+
+use super::side::{Kept, KeptRows};
+use crate::Result;
+use crate::batch::Batch;
+use crate::batch::columns::milliseconds;
+use crate::graph::Horizon;
+use crate::operator::OperatorContext;
+use crate::operator::late_rows::Lateness;
+use crate::time::{TimestampMs, Watermark};
+
+/// Fewer rows are not worth a look.
+const ROWS_MIN: usize = 1 << 16;
+
+/// Drops such rows whenever the side has doubled. A row of the other side is late only if it could have met one that
+/// is gone.
+pub(crate) struct Expiry {
+    horizon: Horizon,
+    pub(crate) lateness: Lateness,
+    /// How many rows were left the last time.
+    kept: usize,
+}
+
+impl Expiry {
+    pub(crate) fn new(horizon: Horizon, keys: &[Vec<usize>; 2], context: &OperatorContext) -> Self {
+        let other = 1 - horizon.side;
+        Self {
+            horizon,
+            lateness: Lateness::new(&keys[other], horizon.times[other], context),
+            kept: 0,
+        }
+    }
+
+    /// Returns the rows of a side that find all their partners.
+    pub(crate) fn admit(&mut self, side: usize, batch: Batch) -> Result<Batch> {
+        if side == self.horizon.side || self.lateness.passed.for_some() == TimestampMs::MIN {
+            return Ok(batch);
+        }
+        self.lateness.admit(batch.rows()).map(Batch::insert)
+    }
+
+    pub(crate) fn advance(&mut self, watermark: Watermark, sides: &mut [Kept; 2]) -> Result<()> {
+        let Horizon { side, times, reach_ms } = self.horizon;
+        let KeptRows::Appended(appended) = &mut sides[side].rows else { return Ok(()) };
+        if appended.table.len() < ROWS_MIN.max(2 * self.kept) {
+            return Ok(());
+        }
+        let mut unreached = 0;
+        for rows in appended.table.batches() {
+            let last = max(&milliseconds(rows.column(times[side]))?);
+            let reached_until = last.map_or(TimestampMs::MIN, |last| last.saturating_add(reach_ms));
+            if reached_until > watermark.0 {
+                break;
+            }
+            self.lateness.passed.advance(reached_until);
+            unreached += rows.num_rows();
+        }
+        appended.drop_first(unreached);
+        self.kept = appended.table.len();
+        Ok(())
+    }
+}

@@ -1,0 +1,276 @@
+//! What a join keeps of a side whose rows never become too old.
+
+use std::time::Duration;
+
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+use arrow::datatypes::SchemaRef;
+
+use super::append_only::AppendedRows;
+use super::backlog::probes_until;
+use super::checkpoint::SIDES;
+use super::counted::CountedRows;
+use super::side_checkpoint::VERSION;
+use super::table::Table;
+use crate::graph::ChangelogMode;
+use crate::operator::join::probe::pairs::Stored;
+use crate::state::memory::group_table::GroupTable;
+use crate::state::memory::pages::Pages;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::time::TimestampMs;
+use crate::{Error, Result};
+
+/// Rows that arrive, with what is computed of them once.
+pub(crate) struct Arrived {
+    pub(crate) rows: RecordBatch,
+    /// Of their keys.
+    pub(crate) hashes: Vec<u64>,
+    /// +1 or -1 for each; `None` where none is taken back.
+    pub(crate) weights: Option<Vec<i8>>,
+    /// Their numbers, where they are counted.
+    pub(crate) ids: Vec<u32>,
+}
+
+impl Arrived {
+    /// Returns +1 for a row that comes and -1 for one that is taken back.
+    #[inline]
+    pub(crate) fn weight(&self, row: usize) -> i8 {
+        self.weights.as_ref().map_or(1, |weights| weights[row])
+    }
+
+    /// Picks some rows, in their order.
+    pub(crate) fn take(self, rows: &[u32]) -> Result<Self> {
+        if rows.len() == self.rows.num_rows() {
+            return Ok(self);
+        }
+        let row = |row: &u32| *row as usize;
+        Ok(Self {
+            rows: take_rows(&self.rows, rows)?,
+            hashes: rows.iter().map(|it| self.hashes[row(it)]).collect(),
+            weights: self.weights.map(|weights| rows.iter().map(|it| weights[row(it)]).collect()),
+            ids: rows.iter().filter_map(|it| self.ids.get(row(it))).copied().collect(),
+        })
+    }
+}
+
+/// Picks rows by their rising places.
+pub(crate) fn take_rows(rows: &RecordBatch, places: &[u32]) -> Result<RecordBatch> {
+    if rows.num_columns() == 0 || places.len() == rows.num_rows() {
+        return Ok(rows.slice(0, places.len()));
+    }
+    take_record_batch(rows, &UInt32Array::from(places.to_vec()))
+        .map_err(|error| Error::compute("divide the rows of a join", error))
+}
+
+/// The rows of one side, by number.
+pub(crate) struct Kept {
+    pub(crate) rows: KeptRows,
+    /// How many partners each row has; empty where that does not count.
+    pub(crate) partners: Pages<u32>,
+    pub(crate) is_tracked: bool,
+}
+
+pub(crate) enum KeptRows {
+    /// Rows that are never taken back.
+    Appended(Box<AppendedRows>),
+    /// Rows that may be.
+    Counted(Box<CountedRows>),
+}
+
+impl Kept {
+    /// Starts without rows; `is_tracked` tells whether it counts who has partners. Rows that are not
+    /// written for longer than `ttl` may be dropped.
+    ///
+    /// # Errors
+    /// `Invalid` where rows may be taken back that cannot be compared.
+    pub(crate) fn new(
+        side: usize,
+        schema: &SchemaRef,
+        changes: ChangelogMode,
+        is_tracked: bool,
+        ttl: Option<Duration>,
+    ) -> Result<Self> {
+        let rows = match changes {
+            ChangelogMode::AppendOnly => KeptRows::Appended(Box::new(AppendedRows::new(ttl))),
+            ChangelogMode::Retract => {
+                let table = KeyedTable::new(
+                    SIDES[side],
+                    VERSION,
+                    GroupTable::of_rows(schema.fields())?,
+                    ttl,
+                );
+                KeptRows::Counted(Box::new(CountedRows::new(schema, table)))
+            }
+        };
+        Ok(Self { rows, partners: Pages::default(), is_tracked })
+    }
+
+    /// Tells whether rows may be taken back.
+    pub(crate) fn retracts(&self) -> bool {
+        matches!(self.rows, KeptRows::Counted(_))
+    }
+
+    /// Returns the rows that make a difference to the other side.
+    pub(crate) fn count(&mut self, arrived: Arrived, now: TimestampMs) -> Result<Arrived> {
+        match &mut self.rows {
+            KeptRows::Appended(_) => Ok(arrived),
+            KeptRows::Counted(counted) => {
+                let arrived = counted.count(arrived, now)?;
+                if self.is_tracked {
+                    self.partners.grow(counted.bound(), || 0);
+                }
+                Ok(arrived)
+            }
+        }
+    }
+
+    /// Returns how many rows were taken back that had expired.
+    pub(crate) fn expired_retractions(&self) -> u64 {
+        match &self.rows {
+            KeptRows::Appended(_) => 0,
+            KeptRows::Counted(counted) => counted.expired_retractions,
+        }
+    }
+
+    /// Returns the numbers of all rows that are there.
+    pub(crate) fn numbers(&self) -> Vec<u32> {
+        match &self.rows {
+            KeptRows::Appended(appended) => (0..appended.table.len() as u32).collect(),
+            KeptRows::Counted(counted) => counted.numbers(),
+        }
+    }
+
+    /// Returns the numbers of the rows that were [kept](Self::keep) last.
+    pub(crate) fn numbers_of_last(&self, arrived: &Arrived) -> Vec<u32> {
+        match &self.rows {
+            KeptRows::Appended(appended) => {
+                let end = appended.table.len() as u32;
+                (end - arrived.rows.num_rows() as u32..end).collect()
+            }
+            KeptRows::Counted(_) => arrived.ids.clone(),
+        }
+    }
+
+    /// Returns how many copies of a row are there.
+    pub(crate) fn copies(&self, number: u32) -> usize {
+        match &self.rows {
+            KeptRows::Appended(_) => 1,
+            KeptRows::Counted(counted) => counted.joined(number),
+        }
+    }
+
+    /// Gathers rows by their numbers, each once.
+    pub(crate) fn gather(&self, schema: &SchemaRef, numbers: &[u32]) -> Result<RecordBatch> {
+        match &self.rows {
+            KeptRows::Appended(appended) => appended.table.gather(schema, numbers),
+            KeptRows::Counted(counted) => counted.rows(numbers),
+        }
+    }
+
+    /// Prepares for so many probes.
+    pub(crate) fn prepare(&mut self, probes: usize) {
+        if let KeptRows::Appended(appended) = &mut self.rows {
+            appended.table.prepare(probes);
+        }
+    }
+
+    /// Visits the rows with this hash of their keys.
+    #[inline]
+    pub(crate) fn find(&self, hash: u64, visit: impl FnMut(u32)) {
+        match &self.rows {
+            KeptRows::Appended(appended) => appended.table.find(hash, visit),
+            KeptRows::Counted(counted) => counted.find(hash, visit),
+        }
+    }
+
+    /// Returns how many of these probes it takes to find so many candidates; all where they find fewer.
+    pub(crate) fn probes_until(&self, hashes: &[u64], candidates: usize) -> usize {
+        match &self.rows {
+            KeptRows::Appended(appended) => {
+                Table::probes_until(&[&appended.table], hashes, candidates)
+            }
+            KeptRows::Counted(_) => {
+                probes_until(hashes, candidates, |hash, found| self.find(hash, |_| *found += 1))
+            }
+        }
+    }
+
+    /// Notes that rows may get or lose partners.
+    pub(crate) fn mark(&mut self, rows: &[Stored]) {
+        match &mut self.rows {
+            _ if !self.is_tracked => {}
+            KeptRows::Appended(appended) => {
+                for it in rows {
+                    appended.changed.mark(*it);
+                }
+            }
+            KeptRows::Counted(counted) => counted.table.mark(rows),
+        }
+    }
+
+    /// Keeps rows that were joined, with the number of their partners where that counts.
+    pub(crate) fn keep(
+        &mut self,
+        arrived: &Arrived,
+        found: &[u32],
+        now: TimestampMs,
+    ) -> Result<()> {
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                appended.push(&arrived.rows, &arrived.hashes, now)?;
+                for found in found {
+                    self.partners.push(*found);
+                }
+            }
+            KeptRows::Counted(counted) => {
+                for (row, found) in found.iter().enumerate() {
+                    if arrived.weight(row) > 0 {
+                        self.partners[arrived.ids[row] as usize] = *found;
+                    }
+                }
+                counted.free_gone();
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets rows that are never taken back: the other side has ended, and nobody asks for them.
+    pub(crate) fn forget_appended(&mut self) {
+        if let KeptRows::Appended(appended) = &mut self.rows {
+            appended.clear();
+            self.partners = Pages::default();
+        }
+    }
+
+    /// Returns when to look for old rows.
+    pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
+        match &self.rows {
+            KeptRows::Appended(appended) => appended.next_sweep(),
+            KeptRows::Counted(counted) => counted.table.next_sweep(),
+        }
+    }
+
+    /// Drops old rows, without a word to anybody.
+    pub(crate) fn sweep(&mut self, now: TimestampMs) {
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                let dropped = appended.sweep(now);
+                if dropped > 0 {
+                    let mut rest = Pages::default();
+                    (dropped..self.partners.len()).for_each(|row| rest.push(self.partners[row]));
+                    self.partners = rest;
+                }
+            }
+            KeptRows::Counted(counted) => counted.sweep(now),
+        }
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let rows = match &self.rows {
+            KeptRows::Appended(appended) => appended.table.memory_bytes(),
+            KeptRows::Counted(counted) => counted.memory_bytes(),
+        };
+        rows + self.partners.memory_bytes()
+    }
+}

@@ -1,0 +1,163 @@
+//! How the rows of a [`Kept`] side are written into checkpoints and read back.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt32Array};
+use arrow::datatypes::{DataType, Int32Type, SchemaRef, UInt32Type};
+
+use super::append_only::runs_of;
+use super::checkpoint::SIDES;
+use super::side::{Kept, KeptRows, take_rows};
+use crate::batch::{TARGET_BATCH_ROWS, record_batch};
+use crate::hash::hash_keys;
+use crate::hash::key_group;
+use crate::state::table::columns::with_column;
+use crate::state::{StateReader, StateWriter};
+use crate::{Error, Result};
+
+pub(crate) const VERSION: u16 = 1;
+/// Columns behind those of the rows.
+const COPIES: &str = "__copies";
+const PARTNERS: &str = "__partners";
+
+/// A side of a join, as its state names it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Side<'a> {
+    pub(crate) number: usize,
+    pub(crate) schema: &'a SchemaRef,
+    pub(crate) keys: &'a [usize],
+    /// The number of key groups of the job.
+    pub(crate) key_groups: u16,
+}
+
+impl Kept {
+    /// Writes the rows that have changed with what is known of them, batch by batch and mostly without copies.
+    pub(crate) fn write(&mut self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
+        let group = |hash: u64| key_group(hash, side.key_groups);
+        let with_partners = |rows: RecordBatch, numbers: &[u32]| {
+            if !self.is_tracked {
+                return Ok(rows);
+            }
+            let partners = numbers.iter().map(|number| self.partners[*number as usize]);
+            with_column(rows, PARTNERS, Arc::new(UInt32Array::from_iter_values(partners)))
+        };
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                let (void, changed) = appended.changed.take(appended.table.len());
+                writer.tombstones(SIDES[side.number], VERSION, &void)?;
+                for (rows, first, numbers) in appended.table.by_batch(&changed) {
+                    let places: Vec<u32> = numbers.iter().map(|number| number - first).collect();
+                    let rows = with_partners(take_rows(rows, &places)?, numbers)?;
+                    let rows = appended.with_times(rows, numbers)?;
+                    let hashes =
+                        numbers.iter().map(|number| appended.table.hashes()[*number as usize]);
+                    let slots = numbers.iter().map(|number| appended.changed.slot(*number));
+                    writer.delta(
+                        SIDES[side.number],
+                        VERSION,
+                        rows,
+                        hashes.map(group).collect(),
+                        slots.collect(),
+                    )?;
+                }
+            }
+            KeptRows::Counted(counted) => {
+                for ids in counted.take_changes(writer)?.chunks(TARGET_BATCH_ROWS) {
+                    let rows = counted.rows(ids)?;
+                    let groups = hash_keys(&rows, side.keys)?.into_iter().map(group).collect();
+                    let copies =
+                        Int32Array::from_iter_values(ids.iter().map(|id| counted.copies(*id)));
+                    let rows = with_partners(with_column(rows, COPIES, Arc::new(copies))?, ids)?;
+                    counted.table.save(ids, rows, groups, writer)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a snapshot that has no rows.
+    pub(crate) fn write_nothing(&mut self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                writer.tombstones(SIDES[side.number], VERSION, &appended.changed.take(0).0)
+            }
+            KeptRows::Counted(counted) => counted.table.save_nothing(writer),
+        }
+    }
+
+    /// Takes the rows back.
+    pub(crate) fn read(&mut self, side: Side<'_>, state: &StateReader) -> Result<()> {
+        let (is_tracked, retracts) = (self.is_tracked, self.retracts());
+        let split = |rows| Saved::new(side, &rows, retracts, is_tracked);
+        match &mut self.rows {
+            KeptRows::Appended(appended) => {
+                for (time, rows) in runs_of(state.keyed(SIDES[side.number], VERSION)?)? {
+                    let saved = split(rows)?;
+                    appended.table.push(&saved.rows, &saved.hashes)?;
+                    saved.partners.iter().for_each(|count| self.partners.push(*count));
+                    if let Some(time) = time {
+                        appended.end_run(time);
+                    }
+                }
+            }
+            KeptRows::Counted(counted) => {
+                for (times, rows) in counted.table.saved(state)? {
+                    let saved = split(rows)?;
+                    let ids = counted.restore(&saved.rows, &saved.hashes, &saved.copies)?;
+                    counted.table.restore_times(&ids, times.as_ref());
+                    self.partners.grow(if is_tracked { counted.bound() } else { 0 }, || 0);
+                    for (id, count) in ids.iter().zip(saved.partners) {
+                        self.partners[*id as usize] = count;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Rows of a checkpoint. Numbers that do not count for the side are empty.
+struct Saved {
+    rows: RecordBatch,
+    hashes: Vec<u64>,
+    copies: Vec<i32>,
+    partners: Vec<u32>,
+}
+
+impl Saved {
+    fn new(side: Side<'_>, rows: &RecordBatch, retracts: bool, is_tracked: bool) -> Result<Self> {
+        let (rows, more) = split_columns(side, rows)?;
+        let copies = more.first().and_then(AsArray::as_primitive_opt::<Int32Type>);
+        let partners = more.last().and_then(AsArray::as_primitive_opt::<UInt32Type>);
+        let expected = (retracts, is_tracked, usize::from(retracts) + usize::from(is_tracked));
+        if (copies.is_some(), partners.is_some(), more.len()) != expected {
+            return Err(misfit(side, "other numbers are kept with them".to_owned()));
+        }
+        Ok(Self {
+            hashes: hash_keys(&rows, side.keys)?,
+            rows,
+            copies: copies.map_or_else(Vec::new, |column| column.values().to_vec()),
+            partners: partners.map_or_else(Vec::new, |column| column.values().to_vec()),
+        })
+    }
+}
+
+fn split_columns(side: Side<'_>, rows: &RecordBatch) -> Result<(RecordBatch, Vec<ArrayRef>)> {
+    let columns = side.schema.fields().len();
+    let is_number =
+        |column: &ArrayRef| matches!(column.data_type(), DataType::Int32 | DataType::UInt32);
+    let Some((own, more)) = rows.columns().split_at_checked(columns) else {
+        let found = rows.num_columns();
+        return Err(misfit(side, format!("{found} columns instead of {columns}")));
+    };
+    if !more.iter().all(is_number) {
+        return Err(misfit(side, format!("more than {columns} columns")));
+    }
+    let own = record_batch(side.schema.clone(), own.to_vec(), rows.num_rows())
+        .map_err(|error| misfit(side, error.to_string()))?;
+    Ok((own, more.to_vec()))
+}
+
+fn misfit(side: Side<'_>, reason: String) -> Error {
+    Error::Restore { what: format!("the {} rows of a join", SIDES[side.number]), reason }
+}

@@ -1,0 +1,499 @@
+//! Rows of the same window, joined when the window is complete.
+
+use std::collections::BTreeMap;
+
+use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+
+use super::probe::cursor::Cursor;
+use super::probe::keys::{
+    SharedUnit, TimeColumn, split_by_mask, time_columns, without_late, without_nulls,
+};
+use super::probe::match_counts::MatchCounts;
+use super::probe::pairs::Pairs;
+use super::probe::shape::{JoinShape, Marked};
+use super::store::checkpoint::{self, SideWriter};
+use super::store::table::Table;
+use crate::batch::Batch;
+use crate::graph::{OperatorNode, WindowJoinSpec};
+use crate::hash::hash_keys;
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::table::watermarks::Passed;
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+/// Joins rows that carry the same window and equal keys. A window's rows are kept until the
+/// watermark reaches its end - 1 ms, then joined, emitted and dropped; rows that come later are
+/// late.
+///
+/// Rows are kept by the end of their window; that its start is equal is one more condition of
+/// the join, since windows of one end differ in their start only where they are sessions.
+#[derive(Debug)]
+pub(crate) struct WindowJoin {
+    shape: JoinShape,
+    keys: [Vec<usize>; 2],
+    /// The columns that a row's key group follows from: the keys or, without any, the window.
+    group_keys: [Vec<usize>; 2],
+    ends: [TimeColumn; 2],
+    unit: SharedUnit,
+    windows: BTreeMap<i64, [Table; 2]>,
+    passed: Passed,
+    late_rows: u64,
+    writers: [SideWriter; 2],
+    firing: Firing,
+    /// For NOT IN, the index by which a window is joined without forming pairs.
+    counts: Option<MatchCounts>,
+    /// What `windows` holds.
+    held_bytes: usize,
+}
+
+/// What a window takes beside the buffers of its rows, per column and in all. With HOP there may be
+/// as many windows as rows.
+const COLUMN_BYTES: usize = 256;
+const WINDOW_BYTES: usize = 2 * size_of::<[Table; 2]>();
+
+fn bytes_of(tables: &[Table; 2]) -> usize {
+    let columns = |table: &Table| table.batches().first().map_or(0, RecordBatch::num_columns);
+    let of_table = |table: &Table| table.memory_bytes() + columns(table) * COLUMN_BYTES;
+    WINDOW_BYTES + tables.iter().map(of_table).sum::<usize>()
+}
+
+/// How far the first window has been joined.
+#[derive(Debug, Default)]
+struct Firing {
+    /// Which right rows have found a partner, where that counts.
+    marks: Vec<bool>,
+    /// The left batch at hand, how far that is, and the same of its rows.
+    batch: usize,
+    cursor: Cursor,
+    found: Vec<bool>,
+}
+
+impl Firing {
+    /// Emits some more of a window; tells whether that was all.
+    fn go_on(
+        &mut self,
+        shape: &JoinShape,
+        [left, right]: &mut [Table; 2],
+        out: &mut Output,
+    ) -> Result<bool> {
+        let tracked = |side: usize, rows| if shape.roles[side].is_tracked() { rows } else { 0 };
+        self.marks.resize(tracked(1, right.len()), false);
+        while let Some(rows) = left.batches().get(self.batch) {
+            self.found.resize(tracked(0, rows.num_rows()), false);
+            right.prepare(left.len());
+            let hashes = left.batch_hashes(self.batch);
+            let find = |row: usize, pairs: &mut Pairs| {
+                right.find(hashes[row], |stored| pairs.push(row as u32, stored));
+            };
+            if let Some(pairs) = self.cursor.next(hashes.len(), find) {
+                let table = Marked { table: right, marks: &mut self.marks };
+                shape.settle(0, rows, table, pairs, &mut self.found, out)?;
+                return Ok(false);
+            }
+            shape.settle_alone(0, rows, &std::mem::take(&mut self.found), |_| true, out)?;
+            (self.batch, self.cursor) = (self.batch + 1, Cursor::default());
+        }
+        shape.settle_table(1, right, &std::mem::take(self).marks, out)?;
+        Ok(true)
+    }
+
+    /// Does the same by counting the right rows, and emits one left batch at a time.
+    fn count_on(
+        &mut self,
+        shape: &JoinShape,
+        counts: &mut MatchCounts,
+        tables: &[Table; 2],
+        out: &mut Output,
+    ) -> Result<bool> {
+        if let Some(rows) = tables[0].batches().get(self.batch) {
+            let found = counts.matched_among(rows, tables[1].batches())?;
+            shape.settle_alone(0, rows, &found, |_| true, out)?;
+            self.batch += 1;
+            return Ok(false);
+        }
+        counts.clear();
+        self.batch = 0;
+        Ok(true)
+    }
+}
+
+impl WindowJoin {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where the join type is not supported or a window's end is no timestamp.
+    pub(crate) fn new(
+        spec: &WindowJoinSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let starts = (spec.left_window.0, spec.right_window.0);
+        let compared: Vec<_> = spec.on.iter().copied().chain([starts]).collect();
+        let shape = JoinShape::new(node, spec.join_type, &compared, spec.filter.as_ref())?;
+        let end_column =
+            |side: usize, column: usize| (node.inputs[side].field(column).data_type(), column);
+        let (unit, left_end, right_end) =
+            time_columns(end_column(0, spec.left_window.1), end_column(1, spec.right_window.1))?;
+        let keys = [
+            spec.on.iter().map(|(left, _)| *left).collect(),
+            spec.on.iter().map(|(_, right)| *right).collect(),
+        ];
+        let windows = [spec.left_window, spec.right_window].map(|(start, end)| vec![start, end]);
+        Ok(Self {
+            counts: spec.filter.as_ref().and_then(|it| shape.match_counts(Some(it))),
+            held_bytes: 0,
+            shape,
+            group_keys: if spec.on.is_empty() { windows } else { keys.clone() },
+            keys,
+            ends: [left_end, right_end],
+            unit,
+            windows: BTreeMap::new(),
+            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            late_rows: 0,
+            writers: SideWriter::both(context.key_group_count),
+            firing: Firing::default(),
+        })
+    }
+
+    /// Tells whether a window that ends then is over once this has passed.
+    fn is_over(&self, end: i64, passed: TimestampMs) -> bool {
+        end.saturating_sub(self.unit.of_ms(1)) <= self.unit.of_ms(passed)
+    }
+
+    fn without_late(&self, side: usize, rows: &RecordBatch) -> Result<(RecordBatch, u64)> {
+        let (all, column) = (self.passed.for_all(), self.ends[side]);
+        if self.passed.is_even() {
+            return without_late(rows, column, |_, end| self.is_over(end, all));
+        }
+        let hashes = hash_keys(rows, &self.group_keys[side])?;
+        let passed = |row: usize| self.passed.for_hash(hashes[row]);
+        without_late(rows, column, |row, end| self.is_over(end, passed(row)))
+    }
+
+    fn add(&mut self, side: usize, rows: &RecordBatch) -> Result<()> {
+        let ends = self.ends[side].values(rows)?;
+        let (Some(first), Some(last)) = (ends.iter().min(), ends.iter().max()) else {
+            return Ok(());
+        };
+        if first == last {
+            return self.add_to_window(side, *first, rows);
+        }
+        let mut by_end: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
+        for (row, end) in ends.iter().enumerate() {
+            by_end.entry(*end).or_default().push(row as u32);
+        }
+        for (end, indices) in by_end {
+            let rows = take_record_batch(rows, &UInt32Array::from(indices))
+                .map_err(|error| Error::compute("divide rows by their windows", error))?;
+            self.add_to_window(side, end, &rows)?;
+        }
+        Ok(())
+    }
+
+    fn add_to_window(&mut self, side: usize, end: i64, rows: &RecordBatch) -> Result<()> {
+        let hashes = hash_keys(rows, &self.keys[side])?;
+        self.held_bytes -= self.windows.get(&end).map_or(0, bytes_of);
+        let tables = self.windows.entry(end).or_default();
+        let pushed = tables[side].push(rows, &hashes);
+        self.held_bytes += bytes_of(tables);
+        pushed
+    }
+}
+
+impl Operator for WindowJoin {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        port: usize,
+        batch: Batch,
+        _now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        if batch.weights().is_some() {
+            return Err(Error::Internal("a window join takes no retractions".to_owned()));
+        }
+        let (rows, late) = self.without_late(port, batch.rows())?;
+        self.late_rows += late;
+        let keys = self.keys[port].iter().copied();
+        let Some(valid) = without_nulls(&rows, keys.chain([self.ends[port].column()])) else {
+            return self.add(port, &rows);
+        };
+        // A null equals nothing: these rows have no partner and need not wait.
+        let valid = BooleanArray::new(valid.into_inner(), None);
+        let (rows, alone) = split_by_mask(&rows, &valid)?;
+        if self.shape.roles[port].emits_unmatched() {
+            out.push(Batch::insert(self.shape.alone(port, &alone)?))?;
+        }
+        self.add(port, &rows)
+    }
+
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        self.passed.advance(watermark.0);
+        self.resume(out)?;
+        Ok(watermark)
+    }
+
+    fn processing_time(
+        &mut self,
+        _now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        Ok(None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        None
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        while self
+            .windows
+            .keys()
+            .next()
+            .is_some_and(|end| self.is_over(*end, self.passed.for_all()))
+            && let Some(mut window) = self.windows.first_entry()
+        {
+            self.held_bytes -= bytes_of(window.get());
+            let is_done = match &mut self.counts {
+                Some(counts) => self.firing.count_on(&self.shape, counts, window.get(), out)?,
+                None => self.firing.go_on(&self.shape, window.get_mut(), out)?,
+            };
+            if is_done {
+                window.remove();
+            } else {
+                self.held_bytes += bytes_of(window.get());
+            }
+            if !is_done || !out.is_empty() {
+                out.pause();
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        for side in 0..2 {
+            let tables = self.windows.values_mut().map(|tables| (&mut tables[side], &[][..]));
+            self.writers[side].write(tables.collect(), &self.group_keys[side], writer)?;
+        }
+        self.passed.write(writer)
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.passed.restore(state)?;
+        for side in 0..2 {
+            for (rows, _) in checkpoint::read(side, &self.shape.schemas[side], state)? {
+                self.add(side, &rows)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.held_bytes + self.counts.as_ref().map_or(0, MatchCounts::memory_bytes)
+    }
+
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, ..Counts::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::common::JoinType;
+
+    use super::*;
+    use crate::graph::OperatorSpec;
+    use crate::operator::join::testing::{compare, greater, may_equal};
+    use crate::operator::testing::{Harness, own_key};
+    use crate::work;
+
+    fn spec(join_type: JoinType, on: Vec<(usize, usize)>) -> WindowJoinSpec {
+        WindowJoinSpec { join_type, on, left_window: (2, 3), right_window: (2, 3), filter: None }
+    }
+
+    fn join(spec: WindowJoinSpec) -> Harness {
+        let join_type = spec.join_type;
+        compare::harness(OperatorSpec::WindowJoin(spec), join_type)
+    }
+
+    #[test]
+    fn a_window_is_joined_when_the_watermark_reaches_its_last_millisecond() {
+        let mut test = join(spec(JoinType::Inner, vec![(0, 0)]));
+        test.rows_at(0, "+ 1 5 0 10\n + 2 6 0 10\n + 1 7 10 20");
+        test.rows_at(1, "+ 1 8 0 10\n + 1 9 10 20\n + ~ 3 0 10");
+        assert_eq!(test.watermark(8), 8);
+        test.expect("");
+        test.watermark(9);
+        test.expect("+ 1 5 0 10 1 8 0 10");
+        test.watermark(19);
+        test.expect("+ 1 7 10 20 1 9 10 20");
+        assert_eq!(test.operator().memory_bytes(), 0);
+    }
+
+    #[test]
+    fn late_rows_are_dropped_and_counted() {
+        let mut test = join(spec(JoinType::Inner, vec![(0, 0)]));
+        test.watermark(9);
+        test.rows_at(0, "+ 1 5 0 10\n + 1 6 10 20\n + ~ 7 0 10");
+        test.rows_at(1, "+ 1 8 0 10\n + 1 8 10 20");
+        test.watermark(100);
+        test.expect("+ 1 6 10 20 1 8 10 20");
+        assert_eq!(test.operator().counts().late_rows, 3);
+    }
+
+    #[test]
+    fn windows_of_one_end_and_different_starts_do_not_join() {
+        let mut test = join(spec(JoinType::Full, vec![(0, 0)]));
+        test.rows_at(0, "+ 1 5 0 10");
+        test.rows_at(1, "+ 1 8 5 10");
+        test.watermark(9);
+        test.expect("+ 1 5 0 10 ~ ~ ~ ~\n + ~ ~ ~ ~ 1 8 5 10");
+    }
+
+    #[test]
+    fn null_keys_have_no_partner() {
+        let mut test = join(spec(JoinType::Full, vec![(0, 0)]));
+        test.rows_at(0, "+ ~ 5 0 10");
+        test.rows_at(1, "+ ~ 8 0 10");
+        test.watermark(9);
+        test.expect("+ ~ 5 0 10 ~ ~ ~ ~\n + ~ ~ ~ ~ ~ 8 0 10");
+    }
+
+    #[test]
+    fn without_keys_a_window_is_joined_by_the_filter_alone() {
+        let filter = Some(greater("n", 1, "n", 5));
+        let mut test = join(WindowJoinSpec { filter, ..spec(JoinType::Inner, vec![]) });
+        test.rows_at(0, "+ 1 5 0 10\n + 2 9 0 10\n + 3 9 10 20");
+        test.rows_at(1, "+ 7 8 0 10");
+        test.watermark(19);
+        test.expect("+ 2 9 0 10 7 8 0 10");
+    }
+
+    #[test]
+    fn state_is_restored_at_another_parallelism() {
+        let mut test = join(spec(JoinType::Full, vec![(0, 0)]));
+        let rows = |n: i64| {
+            let line = |key: i64| format!("+ {key} {n} 0 10\n + {key} {n} 10 20\n");
+            (0..50).map(line).collect::<String>()
+        };
+        test.rows_at(0, &rows(1));
+        test.rows_at(1, &rows(2));
+        test.watermark(9);
+        test.lines();
+        let state = test.snapshot();
+        let mut lines = vec![];
+        for subtask in 0..3 {
+            let mut restored = test.restored(&state, subtask, 3);
+            restored.watermark(19);
+            lines.extend(restored.lines());
+        }
+        lines.sort();
+        let mut expected: Vec<_> =
+            (0..50).map(|key| format!("+ {key} 1 10 20 {key} 2 10 20")).collect();
+        expected.sort();
+        assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn a_window_that_was_joined_before_a_restore_is_not_joined_again() {
+        let test = join(spec(JoinType::Full, vec![(0, 0)]));
+        for (before, after) in [(1, 3), (3, 1)] {
+            let mut state = vec![];
+            for subtask in 0..before {
+                let mut running = test.restored(&[], subtask, before);
+                running.watermark(9);
+                state.extend(running.snapshot());
+            }
+            for subtask in 0..after {
+                let key = own_key(subtask, after);
+                let mut restored = test.restored(&state, subtask, after);
+                restored.rows_at(0, &format!("+ {key} 1 0 10\n + {key} 2 10 20"));
+                restored.watermark(19);
+                restored.expect(&format!("+ {key} 2 10 20 ~ ~ ~ ~"));
+                assert_eq!(restored.operator().counts().late_rows, 1);
+            }
+        }
+    }
+
+    #[test]
+    fn a_window_is_joined_once_for_each_key_though_subtasks_were_not_equally_far() {
+        let test = join(spec(JoinType::Full, vec![(0, 0)]));
+        let (slow, fast) = (own_key(0, 2), own_key(1, 2));
+        let mut state = vec![];
+        for (subtask, watermark) in [(0, 5), (1, 9)] {
+            let mut running = test.restored(&[], subtask, 2);
+            running.rows_at(0, &format!("+ {} 1 0 10", [slow, fast][subtask]));
+            running.watermark(watermark);
+            state.extend(running.snapshot());
+        }
+        let mut merged = test.restored(&state, 0, 1);
+        merged.rows_at(1, &format!("+ {slow} 2 0 10\n + {fast} 2 0 10"));
+        merged.watermark(9);
+        merged.expect(&format!("+ {slow} 1 0 10 {slow} 2 0 10"));
+        assert_eq!(merged.operator().counts().late_rows, 1);
+    }
+
+    #[tokio::test]
+    async fn the_answer_is_that_of_a_batch_join() {
+        for join_type in compare::JOIN_TYPES {
+            for (on, condition) in [(vec![(0, 0)], "l.k = r.k"), (vec![], "true")] {
+                for (seed, filtered) in [(1, false), (2, true), (3, true)] {
+                    let case = compare::Case::random(seed, 60);
+                    let filter = filtered.then(|| greater("n", 5, "n", 1));
+                    let mut test = join(WindowJoinSpec { filter, ..spec(join_type, on.clone()) });
+                    for (left, right) in case.split(0, seed).into_iter().zip(case.split(1, seed)) {
+                        test.batch_at(0, Batch::insert(left));
+                        test.batch_at(1, Batch::insert(right));
+                    }
+                    test.end(1);
+                    let filter = if filtered { "l.n < r.n" } else { "true" };
+                    let window = "l.ws = r.ws AND l.we = r.we";
+                    let condition = format!("{condition} AND {window} AND {filter}");
+                    case.check(&mut test, join_type, &condition).await;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn not_in_is_decided_within_each_window_without_forming_pairs() {
+        work::assert_near_linear(50, |count| {
+            let filter = Some(may_equal(&[(1, 5)], false));
+            let mut test = join(WindowJoinSpec { filter, ..spec(JoinType::LeftAnti, vec![]) });
+            for n in 0..count {
+                test.rows_at(0, &format!("+ 0 {n} 0 10\n + 0 ~ 0 10\n + 0 {n} 10 20"));
+                test.rows_at(1, &format!("+ 0 {} 0 10\n + 0 ~ 10 20", n + 1));
+            }
+            test.rows_at(0, "+ 0 ~ 20 30");
+            test.watermark(29);
+            test.expect("+ 0 0 0 10\n + 0 ~ 20 30");
+            assert_eq!(test.operator().memory_bytes(), 0);
+        });
+    }
+
+    #[test]
+    fn the_operator_pauses_between_windows_without_matches() {
+        let mut test = join(spec(JoinType::Left, vec![(0, 0)]));
+        test.rows_at(0, "+ 1 5 0 10\n + 1 5 10 20\n + 1 5 20 30");
+        test.watermark(29);
+        assert_eq!((test.most_rows_at_once(), test.lines().len()), (1, 3));
+    }
+}

@@ -1,0 +1,44 @@
+//! Rows whose time has passed are left out and counted.
+
+use arrow::array::{Array, BooleanArray, RecordBatch};
+use arrow::compute::filter_record_batch;
+
+use super::OperatorContext;
+use crate::batch::columns::milliseconds;
+use crate::hash::hash_keys;
+use crate::state::Counts;
+use crate::state::table::watermarks::Passed;
+use crate::{Error, Result};
+
+/// Tells rows that are in time from others, by a column of times.
+pub(super) struct Lateness {
+    pub(super) keys: Vec<usize>,
+    pub(super) time: usize,
+    /// The latest value of that column that is late.
+    pub(super) passed: Passed,
+    pub(super) counts: Counts,
+}
+
+impl Lateness {
+    pub(super) fn new(keys: &[usize], time: usize, context: &OperatorContext) -> Self {
+        Self {
+            keys: keys.to_vec(),
+            time,
+            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            counts: Counts::default(),
+        }
+    }
+
+    /// Returns the rows that are in time.
+    pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<RecordBatch> {
+        let times = milliseconds(rows.column(self.time))?;
+        let hashes = if self.passed.is_even() { Vec::new() } else { hash_keys(rows, &self.keys)? };
+        let passed = |row: usize| self.passed.for_hash(hashes.get(row).copied().unwrap_or(0));
+        let in_time: BooleanArray =
+            times.iter().enumerate().map(|(row, time)| Some(time? > passed(row))).collect();
+        self.counts.late_rows += in_time.false_count() as u64;
+        self.counts.untimed_rows += times.null_count() as u64;
+        filter_record_batch(rows, &in_time)
+            .map_err(|error| Error::compute("leave out late rows", error))
+    }
+}

@@ -1,0 +1,376 @@
+//! Functions OVER the rows of each key.
+
+mod affected_rows;
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, Int8Array, RecordBatch};
+use arrow::compute::{SortOptions, interleave};
+use arrow::datatypes::SchemaRef;
+use arrow::row::{RowConverter, Rows, SortField};
+use datafusion::physical_expr::PhysicalSortExpr;
+use datafusion::physical_expr::expressions::{Column, lit};
+use datafusion::physical_expr::window::WindowExpr;
+use datafusion::physical_plan::windows::create_window_expr;
+
+use self::affected_rows::{Change, excerpt, reach};
+use crate::batch::columns::conform;
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::function::Reframed;
+use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::memory::pages::{Pages, Place};
+use crate::state::table::ordered_groups::{Order, OrderedGroups};
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::wording::aggregate_sql;
+use crate::{Error, Result};
+
+/// Keeps the rows of each key in order, and passes them on with what DataFusion's functions say of them.
+///
+/// A row may change the results of other rows of its key. A flush computes an [`excerpt()`] around the
+/// changed rows as it was and as it is, and emits the rows whose results differ. If only final rows are
+/// wanted, they are computed once, when the input has ended.
+pub(crate) struct OverAggregate {
+    spec: OverAggregateSpec,
+    calls: Vec<Arc<dyn WindowExpr>>,
+    output: SchemaRef,
+    groups: OrderedGroups,
+    /// Makes results comparable.
+    converter: RowConverter,
+    /// The greatest [reach] of the calls.
+    reach: Option<usize>,
+    /// The groups that have changed since the last flush, with their changes unless only final rows
+    /// are wanted.
+    dirty: Vec<(u32, Vec<Change>)>,
+    /// The index of each group in `dirty`.
+    dirty_index: Pages<Option<u32>>,
+    change_count: usize,
+    /// How many of the dirty groups the current flush has done.
+    flushed: usize,
+    is_over: bool,
+}
+
+/// The rows of a group in their order, with the results of the calls.
+struct Computed {
+    places: Vec<Place>,
+    results: Vec<ArrayRef>,
+    comparable: Rows,
+}
+
+/// Rows to emit.
+#[derive(Default)]
+struct Changes {
+    ids: Vec<u32>,
+    places: Vec<Place>,
+    weights: Vec<i8>,
+    /// Where the results of each row are: in which piece, and where there.
+    sources: Vec<(usize, usize)>,
+    pieces: Vec<Vec<ArrayRef>>,
+}
+
+impl OverAggregate {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where rows cannot be ordered, `Compute` where a function does not take its arguments.
+    pub(crate) fn new(
+        spec: &OverAggregateSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let input = &node.inputs[0];
+        let order = Order { keys: &spec.keys, by: &spec.order_by, has_peers: false };
+        let sorts = spec.order_by.iter().map(|key| PhysicalSortExpr {
+            expr: Arc::new(Column::new(input.field(key.column).name(), key.column)),
+            options: SortOptions { descending: key.descending, nulls_first: key.nulls_first },
+        });
+        let sorts = sorts.collect::<Vec<_>>();
+        let fields = spec.calls.iter().map(|call| SortField::new(call.output.data_type().clone()));
+        let emits = spec.emit != Emit::Final;
+        Ok(Self {
+            calls: spec
+                .calls
+                .iter()
+                .map(|it| prepared(it, &sorts, input))
+                .collect::<Result<_>>()?,
+            groups: OrderedGroups::new(
+                &order,
+                input,
+                context.key_group_count,
+                context.state_ttl.filter(|_| emits),
+            )?,
+            converter: RowConverter::new(fields.collect())
+                .map_err(|error| Error::Invalid(format!("compare results: {error}")))?,
+            spec: spec.clone(),
+            output: node.output.clone(),
+            reach: spec.calls.iter().try_fold(0, |most, call| Some(reach(call)?.max(most))),
+            dirty: Vec::new(),
+            dirty_index: Pages::default(),
+            change_count: 0,
+            flushed: 0,
+            is_over: false,
+        })
+    }
+
+    fn compute(&self, id: u32, places: Vec<Place>) -> Result<Computed> {
+        if places.is_empty() {
+            let comparable = self.converter.empty_rows(0, 0);
+            return Ok(Computed { places, results: Vec::new(), comparable });
+        }
+        let rows = self.groups.decode(&vec![id; places.len()], &places)?;
+        let results = self.calls.iter().zip(&self.spec.calls).map(|(expr, call)| {
+            let result = expr.evaluate(&rows);
+            let name = || aggregate_sql(call.function.name(), &call.args);
+            let result =
+                result.map_err(|error| Error::compute(format!("compute {}", name()), error));
+            conform(result?, &call.output)
+        });
+        let results = results.collect::<Result<Vec<_>>>()?;
+        let comparable = self
+            .converter
+            .convert_columns(&results)
+            .map_err(|error| Error::compute("compare results", error))?;
+        Ok(Computed { places, results, comparable })
+    }
+
+    /// Marks a group as dirty and returns its changes.
+    fn touch(&mut self, id: u32) -> &mut Vec<Change> {
+        self.dirty_index.grow(self.groups.bound(), || None);
+        let index = self.dirty_index[id as usize].get_or_insert_with(|| {
+            self.dirty.push((id, Vec::new()));
+            self.dirty.len() as u32 - 1
+        });
+        &mut self.dirty[*index as usize].1
+    }
+
+    /// Returns the rows to compute of a dirty group, as they were and as they are.
+    fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> [Vec<Place>; 2] {
+        if self.spec.emit != Emit::Final {
+            return excerpt(&self.groups, id, &mut changes, self.reach);
+        }
+        let mut places = Vec::new();
+        self.groups.group(id).visit(|row| {
+            let copies = usize::try_from(row.copies).unwrap_or(0);
+            places.extend(std::iter::repeat_n(row.place, copies));
+            true
+        });
+        [Vec::new(), places]
+    }
+
+    /// Adds what the rows of a group differ in from those before.
+    fn compare(&self, id: u32, before: Computed, after: Computed, changes: &mut Changes) {
+        let piece = changes.pieces.len();
+        let mut give = |computed: &Computed, weight: i8, row: usize| {
+            changes.ids.push(id);
+            changes.places.push(computed.places[row]);
+            changes.weights.push(weight);
+            changes.sources.push((piece + usize::from(weight > 0), row));
+        };
+        let (mut old, mut new) = (0, 0);
+        while old < before.places.len() || new < after.places.len() {
+            let order = match (before.places.get(old), after.places.get(new)) {
+                (Some(one), Some(other)) => self.groups.row(*one).cmp(self.groups.row(*other)),
+                (Some(_), None) => Ordering::Less,
+                _ => Ordering::Greater,
+            };
+            let is_same = order.is_eq() && before.comparable.row(old) == after.comparable.row(new);
+            if order.is_le() {
+                if !is_same {
+                    give(&before, -1, old);
+                }
+                old += 1;
+            }
+            if order.is_ge() {
+                if !is_same {
+                    give(&after, 1, new);
+                }
+                new += 1;
+            }
+        }
+        changes.pieces.extend([before.results, after.results]);
+    }
+
+    fn emit(&self, changes: &mut Changes, out: &mut Output) -> Result<()> {
+        let Changes { ids, places, weights, sources, pieces } = std::mem::take(changes);
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let failed = |error| Error::compute("gather results", error);
+        let mut columns = self.groups.decode(&ids, &places)?.columns().to_vec();
+        // Groups without rows have no results.
+        let mut moved = Vec::with_capacity(pieces.len());
+        let mut filled: Vec<&Vec<ArrayRef>> = Vec::with_capacity(pieces.len());
+        for piece in &pieces {
+            moved.push(filled.len());
+            filled.extend((!piece.is_empty()).then_some(piece));
+        }
+        let sources: Vec<_> = sources.into_iter().map(|(at, row)| (moved[at], row)).collect();
+        for call in 0..self.calls.len() {
+            let arrays: Vec<&dyn Array> = filled.iter().map(|piece| piece[call].as_ref()).collect();
+            columns.push(interleave(&arrays, &sources).map_err(failed)?);
+        }
+        let rows = RecordBatch::try_new(self.output.clone(), columns).map_err(failed)?;
+        let batch = match self.spec.emit {
+            Emit::Final => Batch::insert(rows),
+            Emit::Changes | Emit::First => Batch::changes(rows, Int8Array::from(weights))?,
+        };
+        for first in (0..batch.num_rows()).step_by(TARGET_BATCH_ROWS) {
+            out.push(batch.slice(first, TARGET_BATCH_ROWS.min(batch.num_rows() - first)))?;
+        }
+        Ok(())
+    }
+}
+
+fn prepared(
+    call: &OverCall,
+    sorts: &[PhysicalSortExpr],
+    input: &SchemaRef,
+) -> Result<Arc<dyn WindowExpr>> {
+    let reframed = Reframed {
+        function: call.function.clone(),
+        distinct: call.distinct,
+        frame: call.frame.clone(),
+        order: sorts.iter().map(|sort| sort.options).collect(),
+        output: Arc::clone(&call.output),
+    };
+    let mut call = call.clone();
+    if let Some(function) = reframed.stand_in() {
+        call.function = function;
+        call.args.push(call.filter.take().unwrap_or_else(|| lit(true)));
+        call.args.extend(sorts.iter().map(|sort| Arc::clone(&sort.expr)));
+    }
+    create_window_expr(
+        &call.function,
+        call.output.name().clone(),
+        &call.args,
+        &[],
+        sorts,
+        Arc::new(call.frame),
+        Arc::clone(input),
+        call.ignore_nulls,
+        call.distinct,
+        call.filter,
+    )
+    .map_err(|error| Error::compute(format!("prepare {}", call.output.name()), error))
+}
+
+impl Operator for OverAggregate {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        _port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<()> {
+        let (rows, weights) = batch.into_parts();
+        let weights = weights.filter(|weights| weights.values().contains(&-1));
+        if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {
+            return Err(Error::Internal("OverAggregate is told of insertions only".to_owned()));
+        }
+        let ids = self.groups.find(&rows, now)?;
+        let emits_changes = self.spec.emit != Emit::Final;
+        for (row, id) in ids.into_iter().enumerate() {
+            let copies = weights.as_ref().map_or(1, |weights| weights.value(row)).into();
+            let added = self.groups.add(id, row, copies).filter(|_| emits_changes);
+            self.change_count += usize::from(added.is_some());
+            self.touch(id).extend(added.map(|added| Change { place: added.place, copies }));
+        }
+        Ok(())
+    }
+
+    /// What is emitted may be as old as any row.
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        if watermark < Watermark::MAX {
+            return Ok(Watermark::MIN);
+        }
+        self.is_over = true;
+        self.flush(out)?;
+        Ok(watermark)
+    }
+
+    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
+        if self.groups.next_sweep().is_some_and(|sweep| sweep <= now) {
+            self.flush(out)?;
+            // If the flush has paused, the timer stays due.
+            if self.dirty.is_empty() {
+                self.groups.sweep(now);
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.groups.next_sweep()
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self, out: &mut Output) -> Result<()> {
+        let emits = self.is_over || self.spec.emit != Emit::Final;
+        if emits && !self.dirty.is_empty() { self.resume(out) } else { Ok(()) }
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let mut changes = Changes::default();
+        while changes.ids.len() < TARGET_BATCH_ROWS
+            && let Some((id, changed)) = self.dirty.get_mut(self.flushed)
+        {
+            let (id, changed) = (*id, std::mem::take(changed));
+            self.flushed += 1;
+            self.change_count -= changed.len();
+            self.dirty_index[id as usize] = None;
+            let [before, after] = self.rows_to_compute(id, changed);
+            self.compare(id, self.compute(id, before)?, self.compute(id, after)?, &mut changes);
+        }
+        self.emit(&mut changes, out)?;
+        if self.flushed < self.dirty.len() {
+            out.pause();
+        } else {
+            // This moves rows, so it waits until no change refers to one.
+            self.groups.tidy(std::mem::take(&mut self.dirty).into_iter().map(|(id, _)| id));
+            self.flushed = 0;
+        }
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        if self.is_over { self.groups.write_nothing(writer) } else { self.groups.write(writer) }
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        let restored = self.groups.restore(state)?;
+        if self.spec.emit == Emit::Final {
+            for id in restored {
+                self.touch(id);
+            }
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.groups.memory_bytes()
+            + self.dirty_index.memory_bytes()
+            + self.dirty.capacity() * size_of::<(u32, Vec<Change>)>()
+            // Lists are at least half full.
+            + 2 * self.change_count * size_of::<Change>()
+    }
+
+    fn counts(&self) -> Counts {
+        self.groups.counts
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,161 @@
+//! Rows that wait for the watermark, to go on in the order of their times.
+
+use arrow::array::{RecordBatch, TimestampMillisecondArray};
+use arrow::compute::{
+    SortColumn, SortOptions, concat_batches, lexsort_to_indices, sort_to_indices, take_record_batch,
+};
+use arrow::error::ArrowError;
+
+use crate::batch::columns::milliseconds;
+use crate::batch::size::Ledger;
+use crate::batch::views;
+use crate::graph::SortKey;
+use crate::hash::hash_keys;
+use crate::hash::key_group;
+use crate::operator::OperatorContext;
+use crate::operator::late_rows::Lateness;
+use crate::state::table::slots::RowSlots;
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
+use crate::{Error, Result};
+
+const NAME: &str = "waiting";
+const VERSION: u16 = 1;
+/// Rows that are put in order at once, about.
+const SORTED_ROWS: usize = 64 << 10;
+
+/// Keeps each batch sorted by time, so that what is due of it is a slice.
+pub(crate) struct TimeBuffer {
+    /// The time, and what breaks ties before the other columns do.
+    order_by: Vec<SortKey>,
+    runs: Vec<Run>,
+    ledger: Ledger,
+    slots: RowSlots,
+    pub(crate) lateness: Lateness,
+    key_group_count: u16,
+}
+
+struct Run {
+    rows: RecordBatch,
+    times: TimestampMillisecondArray,
+    first_slot: u64,
+}
+
+impl Run {
+    fn count_until(&self, time: TimestampMs) -> usize {
+        self.times.values().partition_point(|other| *other <= time)
+    }
+}
+
+impl TimeBuffer {
+    /// Makes a buffer of rows that are divided by `keys`; `None` without an order.
+    pub(crate) fn new(
+        keys: &[usize],
+        order_by: &[SortKey],
+        context: &OperatorContext,
+    ) -> Option<Self> {
+        let lateness = Lateness::new(keys, order_by.first()?.column, context);
+        Some(Self {
+            order_by: order_by.to_vec(),
+            runs: Vec::new(),
+            ledger: Ledger::default(),
+            slots: RowSlots::default(),
+            lateness,
+            key_group_count: context.key_group_count,
+        })
+    }
+
+    /// Keeps the rows that are in time.
+    pub(crate) fn push(&mut self, rows: &RecordBatch) -> Result<()> {
+        let rows = self.lateness.admit(rows)?;
+        self.hold(&rows)
+    }
+
+    fn hold(&mut self, rows: &RecordBatch) -> Result<()> {
+        if rows.num_rows() > 0 {
+            let order = sort_to_indices(rows.column(self.lateness.time), None, None);
+            let rows = views::compact(
+                &order.and_then(|order| take_record_batch(rows, &order)).map_err(failed)?,
+            );
+            self.ledger.add(&rows);
+            self.runs.push(Run {
+                times: milliseconds(rows.column(self.lateness.time))?,
+                first_slot: self.slots.issue(rows.num_rows()),
+                rows,
+            });
+        }
+        Ok(())
+    }
+
+    /// Takes out the next rows whose time has passed, in order. Those of one time come together.
+    pub(crate) fn next_due(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(first) = self.runs.iter().map(|run| run.times.value(0)).min() else {
+            return Ok(None);
+        };
+        let mut until = self.lateness.passed.for_all();
+        while until > first
+            && self.runs.iter().map(|run| run.count_until(until)).sum::<usize>() > SORTED_ROWS
+        {
+            until = first.saturating_add_unsigned(until.abs_diff(first) / 2);
+        }
+        let mut due = Vec::new();
+        for run in self.runs.iter_mut().filter(|run| run.times.value(0) <= until) {
+            let count = run.count_until(until);
+            let rest = run.rows.num_rows() - count;
+            due.push(run.rows.slice(0, count));
+            self.slots.release(run.first_slot..run.first_slot + count as u64);
+            run.first_slot += count as u64;
+            self.ledger.remove(&run.rows);
+            (run.rows, run.times) = (run.rows.slice(count, rest), run.times.slice(count, rest));
+            if rest > 0 {
+                self.ledger.add(&run.rows);
+            }
+        }
+        self.runs.retain(|run| run.rows.num_rows() > 0);
+        due.first()
+            .map(|first| self.sorted(&concat_batches(first.schema_ref(), &due)?))
+            .transpose()
+            .map_err(failed)
+    }
+
+    fn sorted(&self, rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+        let ordered = self.order_by.iter().map(|key| SortColumn {
+            values: rows.column(key.column).clone(),
+            options: Some(SortOptions::new(key.descending, key.nulls_first)),
+        });
+        let rest = rows
+            .columns()
+            .iter()
+            .map(|column| SortColumn { values: column.clone(), options: None });
+        take_record_batch(
+            rows,
+            &lexsort_to_indices(&ordered.chain(rest).collect::<Vec<_>>(), None)?,
+        )
+    }
+
+    pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
+        let (void, unsaved) = self.slots.take();
+        writer.tombstones(NAME, VERSION, &void)?;
+        for Run { rows, first_slot, .. } in self.runs.iter().filter(|run| run.first_slot >= unsaved)
+        {
+            let hashes = hash_keys(rows, &self.lateness.keys)?.into_iter();
+            let groups = hashes.map(|hash| key_group(hash, self.key_group_count)).collect();
+            let slots = (*first_slot..).take(rows.num_rows()).collect();
+            writer.delta(NAME, VERSION, rows.clone(), groups, slots)?;
+        }
+        self.lateness.passed.write(writer)
+    }
+
+    pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
+        state.keyed(NAME, VERSION)?.iter().try_for_each(|rows| self.hold(rows))?;
+        self.lateness.passed.restore(state)
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.ledger.bytes()
+    }
+}
+
+fn failed(error: ArrowError) -> Error {
+    Error::compute("put rows in the order of their times", error)
+}

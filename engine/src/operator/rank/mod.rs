@@ -1,0 +1,5 @@
+//! Operators that order, rank or limit rows.
+
+pub(super) mod limit;
+pub(super) mod sort;
+pub(super) mod top_n;

@@ -1,0 +1,103 @@
+//! Which rows of a group are shown, and how they differ from those before.
+
+use std::cmp::Ordering;
+
+use super::TopN;
+use crate::graph::Ranking;
+use crate::state::memory::pages::Place;
+
+/// A row that is passed on, with its number.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Shown {
+    pub(super) place: Place,
+    pub(super) number: u64,
+}
+
+/// A row that is to be emitted or taken back.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Change {
+    pub(super) group: u32,
+    pub(super) shown: Shown,
+    pub(super) weight: i8,
+}
+
+impl TopN {
+    /// Numbers the rows of a group and adds those whose numbers are wanted.
+    pub(super) fn show(&self, id: u32, shown: &mut Vec<Shown>) {
+        let ranking = self.spec.ranking;
+        let (mut seen, mut number) = (0_u64, 0_u64);
+        let mut before: Option<&[u8]> = None;
+        self.groups.group(id).visit(|row| {
+            if row.copies <= 0 {
+                return true;
+            }
+            let order = match ranking {
+                Ranking::RowNumber => None,
+                Ranking::Rank | Ranking::DenseRank => Some(self.groups.order_of(row.place)),
+            };
+            let mut is_peer = order.is_some() && order == before;
+            before = order;
+            for _ in 0..row.copies {
+                seen += 1;
+                number = match ranking {
+                    Ranking::RowNumber => seen,
+                    _ if is_peer => number,
+                    Ranking::Rank => seen,
+                    Ranking::DenseRank => number + 1,
+                };
+                // Copies of a row are alike.
+                is_peer = true;
+                if number > self.spec.last {
+                    return false;
+                }
+                if number > self.spec.offset {
+                    shown.push(Shown { place: row.place, number });
+                }
+            }
+            true
+        });
+    }
+
+    /// Compares rows by their bytes, and by their numbers where these are shown.
+    pub(super) fn compare(&self, one: &Shown, other: &Shown) -> Ordering {
+        let bytes = |shown: &Shown| self.groups.row(shown.place);
+        let numbers =
+            if self.spec.numbered { one.number.cmp(&other.number) } else { Ordering::Equal };
+        bytes(one).cmp(bytes(other)).then(numbers)
+    }
+}
+
+/// Gives what rows differ in from those before. Where each row has a number of its own that is shown, one
+/// replaces the other that has its number; else those that are gone come before those that are new.
+pub(super) fn changes(
+    before: &[Shown],
+    after: &[Shown],
+    by_number: bool,
+    compare: impl Fn(&Shown, &Shown) -> Ordering,
+    mut give: impl FnMut(i8, Shown),
+) {
+    if by_number {
+        for place in 0..before.len().max(after.len()) {
+            let (old, new) = (before.get(place), after.get(place));
+            let is_same = old.zip(new).is_some_and(|(old, new)| compare(old, new).is_eq());
+            if !is_same {
+                if let Some(old) = old {
+                    give(-1, *old);
+                }
+                if let Some(new) = new {
+                    give(1, *new);
+                }
+            }
+        }
+        return;
+    }
+    for (weight, these, others) in [(-1, before, after), (1, after, before)] {
+        let mut others = others.iter().peekable();
+        for row in these {
+            while others.next_if(|other| compare(other, row).is_lt()).is_some() {}
+            if others.next_if(|other| compare(other, row).is_eq()).is_none() {
+                give(weight, *row);
+            }
+        }
+    }
+}

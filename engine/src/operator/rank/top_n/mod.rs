@@ -1,0 +1,282 @@
+//! The first rows of each key: Top-N, and with one row deduplication.
+
+mod changes;
+mod windows;
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int8Array, Int64Array};
+use arrow::datatypes::SchemaRef;
+
+use self::changes::{Change, Shown, changes};
+use self::windows::Windows;
+use crate::batch::columns::conform;
+use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
+use crate::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::memory::pages::{Pages, Place};
+use crate::state::table::ordered_groups::{Order, OrderedGroups};
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+/// Groups that may have changed before what has changed is emitted without being asked for.
+const DIRTY_MAX: usize = 65_536;
+
+/// Keeps the rows of each key in order and passes on those whose numbers are wanted. Changes are
+/// gathered, and a flush emits what a group's first rows differ in from those that were emitted.
+///
+/// Where rows are never taken back, only those are kept that are wanted; else the next ones move up, and
+/// all are.
+pub(crate) struct TopN {
+    spec: TopNSpec,
+    output: SchemaRef,
+    groups: OrderedGroups,
+    /// Those that may have changed since the last flush, and where in `before` their rows begin.
+    dirty: Vec<(u32, usize)>,
+    is_dirty: Pages<bool>,
+    /// What was emitted of them.
+    before: Vec<Shown>,
+    /// How many of them the flush that is under way has done.
+    flushed: usize,
+    /// Whether rows beyond the wanted ones are dropped.
+    drops_rest: bool,
+    /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
+    emits: bool,
+    is_over: bool,
+    windows: Option<Windows>,
+    /// By how many the keys with several rows have become more, where each should have one.
+    crowded: i64,
+}
+
+impl TopN {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where rows cannot be ordered.
+    pub(crate) fn new(
+        spec: &TopNSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let has_peers = spec.ranking != Ranking::RowNumber;
+        let order = Order { keys: &spec.keys, by: &spec.order_by, has_peers };
+        let emits = spec.emit != Emit::Final;
+        let context = &OperatorContext { state_ttl: context.ttl_of(spec.ttl), ..context.clone() };
+        Ok(Self {
+            groups: OrderedGroups::new(
+                &order,
+                &node.inputs[0],
+                context.key_group_count,
+                context.state_ttl.filter(|_| emits),
+            )?,
+            drops_rest: spec.input == ChangelogMode::AppendOnly && !has_peers,
+            spec: spec.clone(),
+            output: node.output.clone(),
+            dirty: Vec::new(),
+            is_dirty: Pages::default(),
+            before: Vec::new(),
+            flushed: 0,
+            crowded: 0,
+            emits,
+            is_over: false,
+            windows: Windows::new(spec, context)?,
+        })
+    }
+
+    /// Keeps in mind what was emitted of a group that is about to change.
+    fn touch(&mut self, id: u32) {
+        if std::mem::replace(&mut self.is_dirty[id as usize], true) {
+            return;
+        }
+        self.dirty.push((id, self.before.len()));
+        if self.emits {
+            let mut before = std::mem::take(&mut self.before);
+            self.show(id, &mut before);
+            self.before = before;
+        }
+    }
+
+    /// Returns about a batch of what the next dirty groups differ in from what was emitted of them.
+    fn next_changes(&mut self) -> Vec<Change> {
+        let by_number = self.spec.numbered && self.spec.ranking == Ranking::RowNumber;
+        let (mut changed, mut after) = (Vec::new(), Vec::new());
+        while changed.len() < TARGET_BATCH_ROWS
+            && let Some(&(id, first)) = self.dirty.get(self.flushed)
+        {
+            self.flushed += 1;
+            let end = self.dirty.get(self.flushed).map_or(self.before.len(), |(_, next)| *next);
+            after.clear();
+            self.show(id, &mut after);
+            let differs = |weight, shown| changed.push(Change { group: id, shown, weight });
+            let compare = |one: &Shown, other: &Shown| self.compare(one, other);
+            changes(&self.before[first..end], &after, by_number, compare, differs);
+            self.is_dirty[id as usize] = false;
+        }
+        changed
+    }
+
+    fn emit(&self, changed: &[Change], out: &mut Output) -> Result<()> {
+        let ids: Vec<u32> = changed.iter().map(|change| change.group).collect();
+        let places: Vec<Place> = changed.iter().map(|change| change.shown.place).collect();
+        let mut columns = self.groups.decode(&ids, &places)?.columns().to_vec();
+        if self.spec.numbered {
+            let numbers = changed.iter().map(|change| change.shown.number as i64);
+            let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(numbers));
+            columns.push(conform(numbers, self.output.field(columns.len()))?);
+        }
+        let rows = record_batch(self.output.clone(), columns, changed.len())
+            .map_err(|error| Error::compute("number rows", error))?;
+        let weights = Int8Array::from_iter_values(changed.iter().map(|change| change.weight));
+
+        if self.spec.emit == Emit::Final {
+            return out.push(Batch::insert(rows));
+        }
+        out.push(Batch::changes(rows, weights)?)
+    }
+}
+
+impl Operator for TopN {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        _port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        let (mut rows, weights) = batch.into_parts();
+        let weights = weights.filter(|weights| weights.values().contains(&-1));
+        if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {
+            return Err(Error::Internal("TopN is told of insertions only".to_owned()));
+        }
+        if let Some(windows) = &mut self.windows {
+            rows = windows.lateness.admit(&rows)?;
+        }
+        let wanted = i64::try_from(self.spec.last).unwrap_or(i64::MAX);
+        let ids = if self.drops_rest {
+            self.groups.find_first(&rows, wanted, now)?
+        } else {
+            self.groups.find(&rows, now)?
+        };
+        self.is_dirty.grow(self.groups.bound(), || false);
+        for (row, id) in ids.into_iter().enumerate() {
+            if self.drops_rest && self.groups.is_beyond(id, row, wanted) {
+                continue;
+            }
+            self.touch(id);
+            let weight = weights.as_ref().map_or(1, |weights| weights.value(row));
+            // First the room, so that a group of one row never becomes a list.
+            if self.drops_rest && self.groups.group(id).len() >= wanted {
+                self.groups.pop(id);
+            }
+            let was_crowded = self.groups.group(id).len() > 1;
+            self.groups.add(id, row, weight.into());
+            if self.spec.expects_one {
+                self.crowded += i64::from(self.groups.group(id).len() > 1) - i64::from(was_crowded);
+            }
+        }
+        if self.emits && self.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
+    }
+
+    /// What is emitted may be as old as any row, unless it waits for its window.
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        if let Some(windows) = &mut self.windows {
+            let new: Vec<u32> = self.dirty.drain(..).map(|(id, _)| id).collect();
+            let complete = windows.advance(&new, &self.groups, watermark)?;
+            self.dirty.extend(complete.into_iter().map(|id| (id, 0)));
+            self.resume(out)?;
+            return Ok(watermark);
+        }
+        if watermark < Watermark::MAX {
+            return Ok(Watermark::MIN);
+        }
+        self.emits = true;
+        self.flush(out)?;
+        self.is_over = true;
+        Ok(watermark)
+    }
+
+    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
+        if self.groups.next_sweep().is_some_and(|sweep| sweep <= now) {
+            self.flush(out)?;
+            // Where that has paused, the timer stays due.
+            if self.dirty.is_empty() {
+                self.groups.sweep(now);
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.groups.next_sweep()
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self, out: &mut Output) -> Result<()> {
+        if self.emits { self.resume(out) } else { Ok(()) }
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        for changed in self.next_changes().chunks(2 * TARGET_BATCH_ROWS) {
+            self.emit(changed, out)?;
+        }
+        if self.flushed < self.dirty.len() {
+            out.pause();
+            return Ok(());
+        }
+        self.flushed = 0;
+        self.before.clear();
+        let done = self.dirty.drain(..).map(|(id, _)| id);
+        if self.windows.is_some() {
+            self.groups.remove(done.collect());
+        } else {
+            self.groups.tidy(done);
+        }
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        // Between barriers the new row of a key may have overtaken the retraction of the old one.
+        let most = &mut self.groups.counts.crowded_keys;
+        *most = (*most).max(self.crowded.try_into().unwrap_or(0));
+        self.windows.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
+        if self.is_over { self.groups.write_nothing(writer) } else { self.groups.write(writer) }
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.windows.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
+        let restored = self.groups.restore(state)?;
+        self.is_dirty.grow(self.groups.bound(), || false);
+        if !self.emits {
+            for id in restored {
+                self.touch(id);
+            }
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.groups.memory_bytes()
+            + self.is_dirty.memory_bytes()
+            + self.dirty.capacity() * size_of::<(u32, usize)>()
+            + self.before.capacity() * size_of::<Shown>()
+    }
+
+    fn counts(&self) -> Counts {
+        self.windows.as_ref().map_or(self.groups.counts, |it| it.lateness.counts)
+    }
+}
+
+#[cfg(test)]
+mod tests;

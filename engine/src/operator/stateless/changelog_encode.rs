@@ -1,0 +1,36 @@
+//! Changes as lines, which nothing takes back.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
+use arrow::datatypes::SchemaRef;
+
+use crate::batch::Batch;
+use crate::batch::{RowKind, row_kinds};
+use crate::operator::{Output, Transform};
+use crate::{Error, Result};
+
+/// Puts the kind of each change before its row.
+pub(crate) struct ChangelogEncode {
+    /// The columns that an update leaves as they are.
+    key: Vec<usize>,
+    schema: SchemaRef,
+}
+
+impl ChangelogEncode {
+    /// Makes the operator, whose output has `schema`.
+    pub(crate) fn new(key: &[usize], schema: &SchemaRef) -> Self {
+        Self { key: key.to_vec(), schema: Arc::clone(schema) }
+    }
+}
+
+impl Transform for ChangelogEncode {
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
+        let kinds = row_kinds(batch.rows(), batch.weights(), Some(&self.key))?;
+        let kinds = StringViewArray::from_iter_values(kinds.into_iter().map(RowKind::symbol));
+        let columns = [&[Arc::new(kinds) as ArrayRef], batch.rows().columns()].concat();
+        let lines = RecordBatch::try_new(Arc::clone(&self.schema), columns)
+            .map_err(|error| Error::compute("put kinds before changed rows", error))?;
+        out.push(Batch::insert(lines))
+    }
+}

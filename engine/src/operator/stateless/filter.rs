@@ -1,0 +1,86 @@
+//! The rows for which a condition is true.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, AsArray};
+use datafusion::physical_expr::PhysicalExpr;
+
+use crate::batch::Batch;
+use crate::operator::{Output, Transform};
+use crate::{Error, Result};
+
+/// Keeps the rows for which an expression is true, with their weights. A batch of which all rows
+/// are kept is passed on untouched.
+pub(crate) struct Filter {
+    predicate: Arc<dyn PhysicalExpr>,
+}
+
+impl Filter {
+    /// Makes a filter by a boolean expression.
+    pub(crate) fn new(predicate: &Arc<dyn PhysicalExpr>) -> Self {
+        Self { predicate: Arc::clone(predicate) }
+    }
+}
+
+impl Transform for Filter {
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
+        let mask = self
+            .predicate
+            .evaluate(batch.rows())
+            .and_then(|value| value.into_array(batch.num_rows()))
+            .map_err(|error| {
+                Error::expression(&self.predicate, batch.rows().schema_ref(), error)
+            })?;
+        let Some(mask) = mask.as_boolean_opt() else {
+            let kind = mask.data_type();
+            return Err(Error::Internal(format!("the filter {} is a {kind}", self.predicate)));
+        };
+        match mask.true_count() {
+            count if count == batch.num_rows() => out.push(batch),
+            0 => Ok(()),
+            _ => out.push(batch.filter(mask)?),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::logical_expr::Operator::Gt;
+    use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+
+    use super::*;
+    use crate::graph::OperatorSpec;
+    use crate::operator::testing::{Harness, batch, schema};
+
+    fn above_one() -> Arc<dyn PhysicalExpr> {
+        Arc::new(BinaryExpr::new(Arc::new(Column::new("a", 0)), Gt, lit(1_i64)))
+    }
+
+    #[test]
+    fn rows_are_kept_where_the_condition_is_true() {
+        let mut test =
+            Harness::new(OperatorSpec::Filter(above_one()), &["a:int b:text"], "a:int b:text");
+        test.rows(
+            "+ 1 one
+             - 2 two
+             + ~ null
+             + 3 three",
+        );
+        test.expect(
+            "- 2 two
+             + 3 three",
+        );
+        test.rows("+ 0 none");
+        test.expect("");
+    }
+
+    #[test]
+    fn a_batch_that_is_kept_whole_is_not_copied() {
+        let rows = batch(&schema("a:int"), "+ 2\n+ 3");
+        let column = Arc::clone(rows.column(0));
+        let mut out = Output::default();
+        Filter::new(&above_one()).transform(rows, &mut out).unwrap();
+        let kept = out.drain().next().unwrap();
+        assert!(Arc::ptr_eq(kept.column(0), &column));
+    }
+}

@@ -1,0 +1,293 @@
+//! Values that a row gets once: the time, a random number, its place in the order of arrival.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch};
+use arrow::datatypes::SchemaRef;
+use arrow::error::ArrowError;
+use arrow::row::{RowConverter, SortField};
+
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
+use crate::hash::hash_keys;
+use crate::hash::{hash_columns, key_group};
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::memory::group_table::GroupTable;
+use crate::state::memory::pages::Pages;
+use crate::state::table::columns::numbers;
+use crate::state::table::columns::part;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Result};
+
+const VERSION: u16 = 1;
+const ARRIVALS: &str = "arrivals";
+/// What it takes to keep the values of a row, beside their own bytes.
+const VALUE_BYTES: usize = 48;
+
+/// Appends values to rows as they come, and the same ones where they are taken back. Of equal rows the one that came
+/// last goes first. A row that is taken back before it has come waits for that, and neither is emitted.
+pub(crate) struct Materialize {
+    spec: MaterializeSpec,
+    output: SchemaRef,
+    /// Its keys are whole rows.
+    table: KeyedTable,
+    copies: Pages<Copies>,
+    values_bytes: usize,
+    converter: RowConverter,
+    arrivals: i64,
+    counts: Counts,
+    key_group_count: u16,
+}
+
+/// The values of each copy of a row. All have come, or all are waited for.
+#[derive(Default)]
+struct Copies {
+    weight: i8,
+    values: Vec<Box<[u8]>>,
+}
+
+impl Materialize {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` or `Compute` where rows or values cannot be kept.
+    pub(crate) fn new(
+        spec: &MaterializeSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        let row = node.inputs[0].fields();
+        let added = node.output.fields()[row.len()..]
+            .iter()
+            .map(|it| SortField::new(it.data_type().clone()));
+        Ok(Self {
+            spec: spec.clone(),
+            output: Arc::clone(&node.output),
+            table: KeyedTable::new("rows", VERSION, GroupTable::of_rows(row)?, context.state_ttl),
+            copies: Pages::default(),
+            values_bytes: 0,
+            converter: RowConverter::new(added.collect()).map_err(failed)?,
+            arrivals: 0,
+            counts: Counts::default(),
+            key_group_count: context.key_group_count,
+        })
+    }
+
+    fn evaluate(&mut self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
+        let values = self.spec.values.iter().map(|expr| {
+            let value = expr.evaluate(rows).and_then(|value| value.into_array(rows.num_rows()));
+            value.map_err(|error| Error::expression(expr, rows.schema_ref(), error))
+        });
+        let numbers = self.arrivals..self.arrivals + rows.num_rows() as i64;
+        self.arrivals = numbers.end;
+        values.chain([Ok(Arc::new(Int64Array::from_iter_values(numbers)) as _)]).collect()
+    }
+
+    fn find(&mut self, count: usize, rows: &[ArrayRef]) -> Result<Vec<u32>> {
+        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        hash_columns(rows, &mut hashes)?;
+        self.table.intern(count, rows, &hashes, &mut ids)?;
+        self.table.mark(&ids);
+        self.copies.grow(self.table.id_bound(), Copies::default);
+        Ok(ids)
+    }
+
+    /// Counts a change. Returns the values of the copy that it undoes, if any.
+    fn add(&mut self, id: u32, weight: i8, values: &[u8]) -> Option<Box<[u8]>> {
+        let copies = &mut self.copies[id as usize];
+        if let Some(undone) = copies.values.pop_if(|_| copies.weight != weight) {
+            self.values_bytes -= VALUE_BYTES + undone.len();
+            return Some(undone);
+        }
+        self.values_bytes += VALUE_BYTES + values.len();
+        copies.weight = weight;
+        // Most rows have one copy.
+        copies.values.reserve_exact(usize::from(copies.values.is_empty()));
+        copies.values.push(values.into());
+        None
+    }
+
+    /// Returns the changes that are emitted, and their values: `fresh` ones for those that come.
+    fn keep(
+        &mut self,
+        batch: &Batch,
+        fresh: &[ArrayRef],
+        now: TimestampMs,
+    ) -> Result<(Batch, Vec<ArrayRef>)> {
+        let ids = self.find(batch.num_rows(), batch.rows().columns())?;
+        self.table.renew(&ids, now);
+        let fresh = self.converter.convert_columns(fresh).map_err(failed)?;
+        let (parser, mut values) =
+            (self.converter.parser(), self.converter.empty_rows(ids.len(), 0));
+        let mut is_emitted = vec![true; ids.len()];
+        for (row, id) in ids.iter().enumerate() {
+            let weight = batch.weights().map_or(1, |weights| weights.value(row));
+            if weight < 0 && self.table.expires() && self.copies[*id as usize].values.is_empty() {
+                self.counts.expired_retractions += 1;
+                is_emitted[row] = false;
+                continue;
+            }
+            match (weight, self.add(*id, weight, fresh.row(row).data())) {
+                (1, None) => values.push(fresh.row(row)),
+                (-1, Some(kept)) => values.push(parser.parse(&kept)),
+                _ => is_emitted[row] = false,
+            }
+        }
+        for id in ids.into_iter().filter(|id| self.copies[*id as usize].values.is_empty()) {
+            self.table.free(id);
+        }
+        Ok((
+            batch.filter(&BooleanArray::from(is_emitted))?,
+            self.converter.convert_rows(&values).map_err(failed)?,
+        ))
+    }
+
+    /// Writes one row for each copy: the row, its values, its weight.
+    fn write(&self, rows: &[u32], writer: &mut StateWriter) -> Result<()> {
+        let copies = |id: &u32| &self.copies[*id as usize];
+        let ids: Vec<u32> =
+            rows.iter().flat_map(|id| std::iter::repeat_n(*id, copies(id).values.len())).collect();
+        let parser = self.converter.parser();
+        let values = rows.iter().flat_map(|id| &copies(id).values).map(|it| parser.parse(it));
+        let mut columns = self.table.keys(&ids)?;
+        columns.extend(self.converter.convert_rows(values).map_err(failed)?);
+        columns.push(Arc::new(Int64Array::from_iter_values(
+            ids.iter().map(|id| copies(id).weight.into()),
+        )));
+        let rows = part(columns, ids.len())?;
+        let groups = hash_keys(&rows, &self.spec.keys)?
+            .into_iter()
+            .map(|hash| key_group(hash, self.key_group_count));
+        self.table.save(&ids, rows, groups.collect(), writer)
+    }
+}
+
+fn failed(error: ArrowError) -> Error {
+    Error::compute("keep the values of rows", error)
+}
+
+impl Operator for Materialize {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        _port: usize,
+        batch: Batch,
+        now: TimestampMs,
+        out: &mut Output,
+    ) -> Result<()> {
+        let fresh = self.evaluate(batch.rows())?;
+        let (batch, values) = match self.spec.input {
+            ChangelogMode::AppendOnly => (batch, fresh),
+            ChangelogMode::Retract => self.keep(&batch, &fresh, now)?,
+        };
+        let rows = RecordBatch::try_new(
+            Arc::clone(&self.output),
+            [batch.rows().columns(), &values].concat(),
+        );
+        out.push(batch.with_rows(rows.map_err(failed)?)?)
+    }
+
+    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
+        Ok(watermark)
+    }
+
+    fn processing_time(
+        &mut self,
+        now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        for id in self.table.expired(now) {
+            let values = std::mem::take(&mut self.copies[id as usize]).values;
+            self.values_bytes -= values.iter().map(|it| VALUE_BYTES + it.len()).sum::<usize>();
+            self.table.free(id);
+        }
+        Ok(None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        self.table.next_sweep()
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.copies.grow(self.table.id_bound(), Copies::default);
+        let changed = self.table.take_changes(writer)?;
+        changed.chunks(TARGET_BATCH_ROWS).try_for_each(|rows| self.write(rows, writer))?;
+        writer.list(
+            ARRIVALS,
+            VERSION,
+            part(vec![Arc::new(Int64Array::from(vec![self.arrivals]))], 1)?,
+        )
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        for rows in state.list(ARRIVALS, VERSION)? {
+            self.arrivals = self.arrivals.max(numbers(&rows, 0)?.value(0));
+        }
+        let columns = self.output.fields().len();
+        for (times, rows) in self.table.saved(state)? {
+            let weights = numbers(&rows, columns)?;
+            let (own, values) =
+                rows.columns()[..columns].split_at(columns - self.spec.values.len() - 1);
+            let ids = self.find(rows.num_rows(), own)?;
+            self.table.restore_times(&ids, times.as_ref());
+            for (row, values) in
+                self.converter.convert_columns(values).map_err(failed)?.iter().enumerate()
+            {
+                self.add(ids[row], weights.value(row) as i8, values.data());
+            }
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes() + self.copies.memory_bytes() + self.values_bytes
+    }
+
+    fn counts(&self) -> Counts {
+        self.counts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::graph::OperatorSpec;
+    use crate::operator::testing::Harness;
+
+    #[test]
+    fn a_row_goes_with_the_values_that_it_came_with_also_after_a_restore() {
+        let spec =
+            MaterializeSpec { keys: vec![0], values: Vec::new(), input: ChangelogMode::Retract };
+        let mut test = Harness::new(OperatorSpec::Materialize(spec), &["k:text"], "k:text n:int");
+        test.rows("+ a\n+ b\n+ a\n- early");
+        test.snapshot();
+        test.rows("- b");
+        test.expect("+ a 0\n+ b 1\n+ a 2\n- b 1");
+        let state = test.snapshot();
+        let mut test = test.restored(&state, 0, 1);
+        test.rows("+ early\n- a\n+ b\n- a\n- b");
+        assert_eq!(test.lines(), ["- a 2", "+ b 7", "- a 0", "- b 7"]);
+        assert!(test.snapshot().iter().all(|table| table.name == ARRIVALS));
+    }
+}

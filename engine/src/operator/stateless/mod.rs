@@ -1,0 +1,10 @@
+//! Operators that keep no rows between batches.
+//!
+//! Only `Materialize` writes to checkpoints, and only a counter.
+
+pub(super) mod adapter;
+pub(super) mod changelog_encode;
+pub(super) mod filter;
+pub(super) mod materialize;
+pub(super) mod project;
+pub(super) mod unnest;

@@ -1,0 +1,85 @@
+//! One output column per expression.
+
+use std::sync::Arc;
+
+use arrow::datatypes::SchemaRef;
+use datafusion::physical_expr::PhysicalExpr;
+
+use crate::batch::{Batch, record_batch};
+use crate::operator::{Output, Transform};
+use crate::{Error, Result};
+
+/// Computes the columns of its output from those of its input. A plain column costs nothing.
+pub(crate) struct Project {
+    exprs: Vec<Arc<dyn PhysicalExpr>>,
+    schema: SchemaRef,
+}
+
+impl Project {
+    /// Makes a projection.
+    ///
+    /// # Errors
+    /// `Internal` unless there is one expression per column of `schema`.
+    pub(crate) fn new(exprs: &[Arc<dyn PhysicalExpr>], schema: &SchemaRef) -> Result<Self> {
+        if exprs.len() != schema.fields().len() {
+            let columns = schema.fields().len();
+            return Err(Error::Internal(format!("{} expressions, {columns} columns", exprs.len())));
+        }
+        Ok(Self { exprs: exprs.to_vec(), schema: Arc::clone(schema) })
+    }
+}
+
+impl Transform for Project {
+    fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()> {
+        let rows = batch.rows();
+        let mut columns = Vec::with_capacity(self.exprs.len());
+        for expr in &self.exprs {
+            let column = expr
+                .evaluate(rows)
+                .and_then(|value| value.into_array(rows.num_rows()))
+                .map_err(|error| Error::expression(expr, rows.schema_ref(), error))?;
+            columns.push(column);
+        }
+        // The count is stated, since there may be no column that would tell it.
+        let rows = record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
+            .map_err(|error| Error::compute("put projected columns together", error))?;
+        out.push(batch.with_rows(rows)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::logical_expr::Operator::Plus;
+    use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+
+    use super::*;
+    use crate::graph::OperatorSpec;
+    use crate::operator::testing::{Harness, schema};
+
+    #[test]
+    fn columns_are_computed_and_weights_kept() {
+        let next = BinaryExpr::new(Arc::new(Column::new("a", 0)), Plus, lit(1_i64));
+        let exprs: Vec<Arc<dyn PhysicalExpr>> = vec![Arc::new(Column::new("b", 1)), Arc::new(next)];
+        let spec = OperatorSpec::Project(exprs);
+        let mut test = Harness::new(spec, &["a:int b:text"], "b:text next:int");
+        test.rows(
+            "+ 1 x
+             - 2 ~",
+        );
+        test.expect(
+            "+ x 2
+             - ~ 3",
+        );
+    }
+
+    #[test]
+    fn no_columns_are_still_as_many_rows() {
+        let mut project = Project::new(&[], &schema("")).unwrap();
+        let rows = crate::operator::testing::batch(&schema("a:int"), "+ 1\n+ 2");
+        let mut out = Output::default();
+        project.transform(rows, &mut out).unwrap();
+        let projected = out.drain().next().unwrap();
+        assert_eq!(projected.num_rows(), 2);
+        assert_eq!(projected.rows().num_columns(), 0);
+    }
+}

@@ -1,0 +1,13 @@
+//! Window assignment and window aggregation: tumbling, hopping, cumulating and session windows.
+
+pub(super) mod changelog_session;
+mod clock;
+pub(super) mod local_window_aggregate;
+mod partial_groups;
+pub(super) mod session_assign;
+mod session_keys;
+mod slice_store;
+pub(super) mod slicing;
+pub(super) mod two_phase;
+pub(super) mod window_aggregate;
+pub(super) mod window_assign;

@@ -1,0 +1,279 @@
+//! Groups under aggregation by DataFusion's group tables and accumulators.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::{Field, FieldRef, SchemaRef};
+use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
+use datafusion::physical_plan::aggregates::order::GroupOrdering;
+
+use crate::graph::AggregateCall;
+use crate::operator::aggregate::accumulators::WindowDistinct;
+use crate::operator::aggregate::call::{Aggregate, Arguments};
+use crate::state::table::columns::part;
+use crate::{Error, Result};
+
+/// What is grouped by and what is aggregated.
+pub(crate) struct Grouping {
+    keys: Vec<usize>,
+    key_schema: SchemaRef,
+    aggregates: Vec<Arc<Aggregate>>,
+    calls: Vec<AggregateCall>,
+    input: SchemaRef,
+}
+
+impl Grouping {
+    /// Prepares aggregates over rows of `input`.
+    ///
+    /// # Errors
+    /// `Compute` where a function does not take its arguments.
+    pub(crate) fn new(keys: &[usize], calls: &[AggregateCall], input: &SchemaRef) -> Result<Self> {
+        let key_schema = input
+            .project(keys)
+            .map_err(|error| Error::compute("find the columns to group by", error))?;
+        let aggregates = calls
+            .iter()
+            .map(|call| Aggregate::new(call, input).map(Arc::new))
+            .collect::<Result<_>>()?;
+        Ok(Self {
+            keys: keys.to_vec(),
+            key_schema: Arc::new(key_schema),
+            aggregates,
+            calls: calls.to_vec(),
+            input: Arc::clone(input),
+        })
+    }
+
+    fn accumulators(&self) -> Result<Vec<Accumulator>> {
+        let calls = self.calls.iter().zip(&self.aggregates);
+        calls.map(|(call, aggregate)| Accumulator::new(call, aggregate, &self.input)).collect()
+    }
+
+    /// Returns an empty table of keys; `None` where there are none.
+    fn key_table(&self) -> Result<Option<Box<dyn GroupValues>>> {
+        if self.keys.is_empty() {
+            return Ok(None);
+        }
+        new_group_values(Arc::clone(&self.key_schema), &GroupOrdering::None)
+            .map(Some)
+            .map_err(|error| Error::compute("make a group table", error))
+    }
+
+    /// Returns the number of key columns.
+    pub(crate) fn num_keys(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Returns which column of sealed groups holds their number of rows, if one does.
+    pub(crate) fn count_column(&self) -> Option<usize> {
+        let counts = self.aggregates.iter().position(|aggregate| aggregate.counts_rows())?;
+        let before = self.aggregates[..counts].iter().map(|aggregate| aggregate.state_columns());
+        Some(self.keys.len() + before.sum::<usize>())
+    }
+
+    /// Returns the columns of sealed groups: the keys and the aggregates' states.
+    pub(crate) fn part_fields(&self) -> Vec<FieldRef> {
+        let states = self.aggregates.iter().flat_map(|aggregate| aggregate.state_fields());
+        let names = states.enumerate().map(|(index, field)| {
+            let name = format!("state{index}");
+            Arc::new(Field::new(name, field.data_type().clone(), true))
+        });
+        self.key_schema.fields().iter().cloned().chain(names).collect()
+    }
+
+    /// Returns the key columns of a batch.
+    pub(crate) fn keys(&self, rows: &RecordBatch) -> Vec<ArrayRef> {
+        self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect()
+    }
+
+    /// Computes the arguments of all aggregates.
+    pub(crate) fn arguments(&self, rows: &RecordBatch) -> Result<Vec<Arguments>> {
+        self.aggregates.iter().map(|aggregate| aggregate.arguments(rows)).collect()
+    }
+}
+
+/// What an aggregate holds of each group.
+enum Accumulator {
+    /// Reading it consumes it.
+    ReadOnce {
+        groups: Box<dyn GroupsAccumulator>,
+        /// How many times what it says it holds.
+        slack: usize,
+    },
+    /// It can be read and go on.
+    Lasting(WindowDistinct),
+}
+
+impl Accumulator {
+    fn new(call: &AggregateCall, aggregate: &Arc<Aggregate>, input: &SchemaRef) -> Result<Self> {
+        Ok(match WindowDistinct::new(call, aggregate, input)? {
+            Some(distinct) => Self::Lasting(distinct),
+            None => {
+                Self::ReadOnce { groups: aggregate.groups_accumulator()?, slack: aggregate.slack() }
+            }
+        })
+    }
+
+    fn groups(&mut self) -> &mut dyn GroupsAccumulator {
+        match self {
+            Self::ReadOnce { groups, .. } => groups.as_mut(),
+            Self::Lasting(distinct) => distinct,
+        }
+    }
+
+    /// Returns the results of all groups, which stay. They are numbered anew: `ids` has each one's.
+    fn read(
+        &mut self,
+        aggregate: &Aggregate,
+        ids: &[usize],
+        anew: impl FnOnce() -> Result<Self>,
+    ) -> Result<ArrayRef> {
+        let failed = |error| aggregate.failed(error);
+        let count = ids.len();
+        let in_order: Vec<usize> = (0..count).collect();
+        if let Self::Lasting(distinct) = self {
+            let result = distinct.evaluate(EmitTo::All).map_err(failed)?;
+            if ids != in_order {
+                let state = distinct.state(EmitTo::All).map_err(failed)?;
+                *self = anew()?;
+                self.groups().merge_batch(&state, ids, count).map_err(failed)?;
+            }
+            return Ok(result);
+        }
+        let state = self.groups().state(EmitTo::All).map_err(failed)?;
+        let mut read = aggregate.groups_accumulator()?;
+        read.merge_batch(&state, &in_order, count).map_err(failed)?;
+        *self = anew()?;
+        self.groups().merge_batch(&state, ids, count).map_err(failed)?;
+        read.evaluate(EmitTo::All).map_err(failed)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        match self {
+            Self::ReadOnce { groups, slack } => groups.size() * slack,
+            Self::Lasting(distinct) => distinct.size(),
+        }
+    }
+}
+
+/// The groups of one slice or window, with an accumulator per aggregate.
+pub(crate) struct PartialGroups {
+    /// The keys of the groups; `None` where there is one group without a key.
+    keys: Option<Box<dyn GroupValues>>,
+    accumulators: Vec<Accumulator>,
+    /// The groups of the rows at hand, kept for its allocation.
+    groups: Vec<usize>,
+}
+
+impl PartialGroups {
+    /// Starts without groups.
+    pub(crate) fn new(grouping: &Grouping) -> Result<Self> {
+        let (keys, accumulators) = (grouping.key_table()?, grouping.accumulators()?);
+        Ok(Self { keys, accumulators, groups: Vec::new() })
+    }
+
+    /// Adds rows.
+    pub(crate) fn update(
+        &mut self,
+        grouping: &Grouping,
+        rows: usize,
+        keys: &[ArrayRef],
+        arguments: &[Arguments],
+    ) -> Result<()> {
+        let total = self.intern(rows, keys)?;
+        let calls = grouping.aggregates.iter().zip(arguments);
+        for (accumulator, (aggregate, arguments)) in self.accumulators.iter_mut().zip(calls) {
+            let filter = arguments.filter.as_ref();
+            accumulator
+                .groups()
+                .update_batch(&arguments.values, &self.groups, filter, total)
+                .map_err(|error| aggregate.failed(error))?;
+        }
+        Ok(())
+    }
+
+    /// Adds groups that were [sealed](Self::seal).
+    pub(crate) fn merge(
+        &mut self,
+        grouping: &Grouping,
+        rows: usize,
+        part: &[ArrayRef],
+    ) -> Result<()> {
+        let (keys, mut states) = part.split_at(grouping.num_keys());
+        let total = self.intern(rows, keys)?;
+        for (accumulator, aggregate) in self.accumulators.iter_mut().zip(&grouping.aggregates) {
+            let (state, rest) = states
+                .split_at_checked(aggregate.state_columns())
+                .ok_or_else(|| Error::Internal("a part lacks state columns".to_owned()))?;
+            states = rest;
+            accumulator
+                .groups()
+                .merge_batch(state, &self.groups, total)
+                .map_err(|error| aggregate.failed(error))?;
+        }
+        Ok(())
+    }
+
+    fn intern(&mut self, rows: usize, keys: &[ArrayRef]) -> Result<usize> {
+        if let Some(table) = &mut self.keys {
+            table
+                .intern(keys, &mut self.groups)
+                .map_err(|error| Error::compute("look up groups", error))?;
+            Ok(table.len())
+        } else {
+            self.groups.clear();
+            self.groups.resize(rows, 0);
+            Ok(1)
+        }
+    }
+
+    /// Turns the groups into rows of keys and aggregation states, to be merged later.
+    pub(crate) fn seal(mut self, grouping: &Grouping) -> Result<RecordBatch> {
+        let (mut columns, groups) = self.emit_keys()?;
+        for (accumulator, aggregate) in self.accumulators.iter_mut().zip(&grouping.aggregates) {
+            let state = accumulator.groups().state(EmitTo::All);
+            let state = state.map_err(|error| aggregate.failed(error))?;
+            columns.extend(state);
+        }
+        part(columns, groups)
+    }
+
+    /// Turns the groups into columns of keys and results; returns their number as well.
+    pub(crate) fn finish(mut self, grouping: &Grouping) -> Result<(Vec<ArrayRef>, usize)> {
+        let (mut columns, groups) = self.emit_keys()?;
+        for (accumulator, aggregate) in self.accumulators.iter_mut().zip(&grouping.aggregates) {
+            let result = accumulator.groups().evaluate(EmitTo::All);
+            columns.push(result.map_err(|error| aggregate.failed(error))?);
+        }
+        Ok((columns, groups))
+    }
+
+    /// Returns columns of keys and results, and the number of groups, which stay as they are.
+    pub(crate) fn read(&mut self, grouping: &Grouping) -> Result<(Vec<ArrayRef>, usize)> {
+        let (mut columns, groups) = self.emit_keys()?;
+        // A table that was read still finds what it no longer has. In a new one groups may have other numbers,
+        // though they come in their order.
+        self.keys = grouping.key_table()?;
+        self.intern(groups, &columns)?;
+        let calls = grouping.calls.iter().zip(&grouping.aggregates);
+        for (accumulator, (call, aggregate)) in self.accumulators.iter_mut().zip(calls) {
+            let anew = || Accumulator::new(call, aggregate, &grouping.input);
+            columns.push(accumulator.read(aggregate, &self.groups, anew)?);
+        }
+        Ok((columns, groups))
+    }
+
+    fn emit_keys(&mut self) -> Result<(Vec<ArrayRef>, usize)> {
+        let Some(table) = &mut self.keys else { return Ok((Vec::new(), 1)) };
+        let groups = table.len();
+        let keys = table.emit(EmitTo::All).map_err(|error| Error::compute("read groups", error))?;
+        Ok((keys, groups))
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.accumulators.iter().map(Accumulator::memory_bytes).sum::<usize>()
+            + self.keys.as_ref().map_or(0, |keys| keys.size())
+    }
+}

@@ -1,0 +1,368 @@
+//! The session of each row, as columns.
+
+mod row_buffer;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use arrow::array::{Array, ArrayRef, RecordBatch};
+use arrow::compute::interleave_record_batch;
+use arrow::datatypes::SchemaRef;
+
+use self::row_buffer::{HeldRows, RowPlace};
+use super::session_keys::SessionKeys;
+use super::slicing::{Span, window_columns};
+use crate::batch::columns::milliseconds;
+use crate::batch::{Batch, TARGET_BATCH_ROWS};
+use crate::graph::{OperatorNode, SessionAssignSpec};
+use crate::hash::hash_columns;
+use crate::operator::{Operator, OperatorContext, Output};
+use crate::state::memory::pages::Pages;
+use crate::state::memory::timers::Timers;
+use crate::state::table::watermarks::Passed;
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::{TimestampMs, Watermark};
+use crate::work;
+use crate::{Error, Result};
+
+/// No session.
+pub(super) const NONE: u32 = u32::MAX;
+
+/// Keeps the rows of each key until the watermark says that their session is over, and emits them with
+/// its start and end.
+///
+/// A row joins the open sessions of its key that begin or end within the gap, and puts them together. It
+/// is late where it would join one that has fired, or where there is none and its own would be over already.
+/// That is once the watermark has reached its end, and not a millisecond before as with other windows: a row
+/// that comes at the end of a session belongs to it.
+pub(crate) struct SessionAssign {
+    spec: SessionAssignSpec,
+    output: SchemaRef,
+    keys: SessionKeys,
+    sessions: Pages<Session>,
+    free: Vec<u32>,
+    /// The open sessions by key and start, except the latest of each key. That one is in `keys`,
+    /// because most rows belong to it.
+    earlier: BTreeMap<(u32, TimestampMs), u32>,
+    /// How many sessions have been opened.
+    opened: u64,
+    /// When to look at sessions, each of which is there once: it may have become longer by then.
+    due: Timers,
+    /// Sessions that are being emitted, each with its next row.
+    closed: VecDeque<(Span, RowPlace)>,
+    rows: HeldRows,
+    passed: Passed,
+    late_rows: u64,
+    untimed_rows: u64,
+    key_group_count: u16,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Session {
+    group: u32,
+    window: Span,
+    /// Its rows are linked from the first to the last.
+    rows: (RowPlace, RowPlace),
+    /// How many sessions were opened before it.
+    sequence: u64,
+    /// Whether it has become part of another one.
+    is_gone: bool,
+}
+
+impl SessionAssign {
+    /// Makes the operator.
+    ///
+    /// # Errors
+    /// `Invalid` where the gap is not positive or rows cannot be divided by the keys.
+    pub(crate) fn new(
+        spec: &SessionAssignSpec,
+        node: &OperatorNode,
+        context: &OperatorContext,
+    ) -> Result<Self> {
+        if spec.gap_ms <= 0 {
+            return Err(Error::Invalid(format!("a session with a gap of {} ms", spec.gap_ms)));
+        }
+        let input = &node.inputs[0];
+        let keys: Vec<_> = spec.keys.iter().map(|key| input.fields()[*key].clone()).collect();
+        Ok(Self {
+            spec: spec.clone(),
+            output: node.output.clone(),
+            keys: SessionKeys::new(&keys, spec.gap_ms, context.key_group_count)?,
+            sessions: Pages::default(),
+            free: Vec::new(),
+            earlier: BTreeMap::new(),
+            opened: 0,
+            due: Timers::default(),
+            closed: VecDeque::new(),
+            rows: HeldRows::new(input.clone(), spec.keys.clone()),
+            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            late_rows: 0,
+            untimed_rows: 0,
+            key_group_count: context.key_group_count,
+        })
+    }
+
+    /// Puts rows into their sessions. After a restore none of them is late: they were taken before.
+    fn add(&mut self, rows: &RecordBatch, is_restored: bool) -> Result<()> {
+        let times = milliseconds(rows.column(self.spec.time))?;
+        let keys: Vec<ArrayRef> =
+            self.spec.keys.iter().map(|key| rows.column(*key).clone()).collect();
+        let mut hashes = Vec::new();
+        hash_columns(&keys, &mut hashes)?;
+        let ids = self.keys.intern(rows.num_rows(), &keys, &hashes)?;
+        let batch = self.rows.push(rows);
+        for (row, id) in ids.iter().enumerate() {
+            if times.is_null(row) {
+                self.untimed_rows += 1;
+                continue;
+            }
+            let start = times.value(row);
+            let window = Span { end: start.saturating_add(self.spec.gap_ms), start };
+            let hash = hashes.get(row).copied().unwrap_or(0);
+            let has_fired = !is_restored && self.keys.has_fired(*id, hash, start);
+            let is_over = !is_restored && window.end <= self.passed.for_hash(hash);
+            let place = RowPlace { batch, row: row as u32 };
+            if !has_fired && self.join_session(*id, window, place, is_over) {
+                self.rows.hold(place);
+            } else {
+                self.late_rows += 1;
+            }
+        }
+        self.rows.seal(batch);
+        self.keys.free_unused(&ids);
+        Ok(())
+    }
+
+    /// Puts a row into the sessions that it touches, which become one, or into a new one unless that is
+    /// over. Returns whether it has found its place.
+    fn join_session(&mut self, group: u32, window: Span, place: RowPlace, is_over: bool) -> bool {
+        let Some(last) = self.last_touched(group, window) else {
+            if !is_over {
+                self.open(group, window, place);
+            }
+            return !is_over;
+        };
+        if self.sessions[last as usize].window.start <= window.start {
+            self.extend(last, window, (place, place));
+            return true;
+        }
+        // The start changes. A session is at least a gap long, so the row touches one more at most.
+        self.unlist(last);
+        let (mut joined, mut other) = (last, None);
+        if let Some(before) = self.last_touched(group, window) {
+            self.unlist(before);
+            let sequence = |number: u32| self.sessions[number as usize].sequence;
+            // The rows of the newer session come first.
+            let is_newer = sequence(before) > sequence(last);
+            (joined, other) = if is_newer { (before, Some(last)) } else { (last, Some(before)) };
+        }
+        self.extend(joined, window, (place, place));
+        if let Some(other) = other {
+            let other = &mut self.sessions[other as usize];
+            other.is_gone = true;
+            let Session { window, rows, .. } = *other;
+            self.extend(joined, window, rows);
+        }
+        self.list(joined);
+        true
+    }
+
+    /// Returns the last open session of a key that overlaps or adjoins `window`.
+    #[inline]
+    fn last_touched(&self, group: u32, window: Span) -> Option<u32> {
+        work::count(1);
+        let mut number = Some(self.keys.latest[group as usize]).filter(|it| *it != NONE)?;
+        if self.sessions[number as usize].window.start > window.end {
+            let earlier = (group, TimestampMs::MIN)..=(group, window.end);
+            number = *self.earlier.range(earlier).next_back()?.1;
+        }
+        (window.start <= self.sessions[number as usize].window.end).then_some(number)
+    }
+
+    /// Appends linked rows to a session and widens it to cover their window.
+    #[inline]
+    fn extend(&mut self, number: u32, window: Span, (first, last): (RowPlace, RowPlace)) {
+        let session = &mut self.sessions[number as usize];
+        self.rows.link(session.rows.1, first);
+        session.rows.1 = last;
+        session.window.start = session.window.start.min(window.start);
+        session.window.end = session.window.end.max(window.end);
+    }
+
+    fn open(&mut self, group: u32, window: Span, place: RowPlace) {
+        let sequence = self.opened;
+        self.opened += 1;
+        let session = Session { group, window, rows: (place, place), sequence, is_gone: false };
+        let number = self.free.pop().unwrap_or(self.sessions.len() as u32);
+        if number as usize == self.sessions.len() {
+            self.sessions.push(session);
+        } else {
+            self.sessions[number as usize] = session;
+        }
+        self.list(number);
+        self.due.set(window.end, number);
+    }
+
+    /// Adds a session to the open sessions of its key.
+    fn list(&mut self, mut number: u32) {
+        work::count(1);
+        let start = |number: u32| self.sessions[number as usize].window.start;
+        let group = self.sessions[number as usize].group;
+        let latest = &mut self.keys.latest[group as usize];
+        if *latest == NONE || start(*latest) < start(number) {
+            std::mem::swap(latest, &mut number);
+        }
+        if number != NONE {
+            self.earlier.insert((group, start(number)), number);
+        }
+    }
+
+    /// Removes a session from the open sessions of its key.
+    fn unlist(&mut self, number: u32) {
+        work::count(1);
+        let Session { group, window, .. } = self.sessions[number as usize];
+        let latest = &mut self.keys.latest[group as usize];
+        if *latest == number {
+            let earlier = (group, TimestampMs::MIN)..(group, window.start);
+            let before = self.earlier.range(earlier).next_back().map(|(key, _)| *key);
+            *latest = before.and_then(|key| self.earlier.remove(&key)).unwrap_or(NONE);
+        } else {
+            self.earlier.remove(&(group, window.start));
+        }
+    }
+
+    /// Closes the sessions that are over.
+    fn close(&mut self, passed: TimestampMs) {
+        for number in self.due.take_due(passed) {
+            let session = self.sessions[number as usize];
+            if !session.is_gone && session.window.end > passed {
+                self.due.set(session.window.end, number);
+                continue;
+            }
+            self.free.push(number);
+            if session.is_gone {
+                continue;
+            }
+            self.closed.push_back((session.window, session.rows.0));
+            self.unlist(number);
+            self.keys.fire(session.group, session.window.end);
+        }
+        self.keys.forget(passed);
+    }
+
+    fn emit(&mut self, places: &[RowPlace], windows: &[Span], out: &mut Output) -> Result<()> {
+        let (batches, places_in) = self.rows.pick(places);
+        let rows = interleave_record_batch(&batches, &places_in)
+            .map_err(|error| Error::compute("gather the rows of sessions", error))?;
+        let mut columns = rows.columns().to_vec();
+        columns.extend(window_columns(windows));
+        let rows = RecordBatch::try_new(self.output.clone(), columns)
+            .map_err(|error| Error::compute("append the sessions of rows", error))?;
+        self.rows.release(places);
+        out.push(Batch::insert(rows))
+    }
+}
+
+impl Operator for SessionAssign {
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    fn process(
+        &mut self,
+        _port: usize,
+        batch: Batch,
+        _now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<()> {
+        let (rows, weights) = batch.into_parts();
+        if weights.is_some_and(|weights| weights.values().contains(&-1)) {
+            return Err(Error::Internal("sessions take no rows back".to_owned()));
+        }
+        self.add(&rows, false)
+    }
+
+    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
+        self.passed.advance(watermark.0);
+        self.close(self.passed.for_all());
+        self.resume(out)?;
+        // The time of a session's rows to come is the millisecond before its end, at the earliest now.
+        Ok(if watermark == Watermark::MAX {
+            watermark
+        } else {
+            Watermark(watermark.0.saturating_sub(1))
+        })
+    }
+
+    fn processing_time(
+        &mut self,
+        _now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        Ok(None)
+    }
+
+    fn next_timer(&self) -> Option<TimestampMs> {
+        None
+    }
+
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    fn resume(&mut self, out: &mut Output) -> Result<()> {
+        let (mut places, mut windows) = (Vec::new(), Vec::new());
+        while places.len() < TARGET_BATCH_ROWS
+            && let Some((window, place)) = self.closed.front_mut()
+        {
+            places.push(*place);
+            windows.push(*window);
+            match self.rows.next(*place) {
+                Some(next) => *place = next,
+                None => drop(self.closed.pop_front()),
+            }
+        }
+        if !self.closed.is_empty() {
+            out.pause();
+        }
+        if places.is_empty() { Ok(()) } else { self.emit(&places, &windows, out) }
+    }
+
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.rows.write(self.key_group_count, writer)?;
+        self.keys.write(writer)?;
+        self.passed.write(writer)
+    }
+
+    fn restore(&mut self, state: &StateReader) -> Result<()> {
+        self.passed.restore(state)?;
+        self.keys.restore(state)?;
+        for rows in self.rows.read(state)? {
+            self.add(&rows, true)?;
+        }
+        Ok(())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.keys.memory_bytes()
+            + self.sessions.memory_bytes()
+            // The nodes of a tree are at least half full.
+            + 2 * self.earlier.len() * size_of::<((u32, TimestampMs), u32)>()
+            + self.due.memory_bytes()
+            + self.rows.memory_bytes()
+    }
+
+    fn counts(&self) -> Counts {
+        Counts { late_rows: self.late_rows, untimed_rows: self.untimed_rows, ..Counts::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests;

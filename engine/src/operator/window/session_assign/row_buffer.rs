@@ -1,0 +1,186 @@
+//! Rows that wait, linked to each other, and go in any order.
+
+use std::collections::BTreeMap;
+
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
+use arrow::compute::filter_record_batch;
+use arrow::datatypes::SchemaRef;
+
+use crate::batch::size::Ledger;
+use crate::batch::views::compact;
+use crate::hash::{hash_columns, key_group};
+use crate::state::table::slots::RowSlots;
+use crate::state::{StateReader, StateWriter};
+use crate::{Error, Result};
+
+const NAME: &str = "rows";
+const VERSION: u16 = 1;
+
+/// Where a row lies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct RowPlace {
+    pub(super) batch: u32,
+    pub(super) row: u32,
+}
+
+/// Rows in the batches in which they came. A batch goes with the last of its rows.
+pub(super) struct HeldRows {
+    schema: SchemaRef,
+    keys: Vec<usize>,
+    batches: BTreeMap<u32, HeldBatch>,
+    next_batch: u32,
+    slots: RowSlots,
+    ledger: Ledger,
+    links_bytes: usize,
+}
+
+struct HeldBatch {
+    rows: RecordBatch,
+    links: Vec<Link>,
+    held_rows: usize,
+    first_slot: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Link {
+    /// The row is not there, or not any more.
+    Gone,
+    /// It is the last one of its session.
+    Last,
+    Next(RowPlace),
+}
+
+impl HeldRows {
+    /// Starts without rows.
+    pub(super) fn new(schema: SchemaRef, keys: Vec<usize>) -> Self {
+        Self {
+            schema,
+            keys,
+            batches: BTreeMap::new(),
+            next_batch: 0,
+            slots: RowSlots::default(),
+            ledger: Ledger::default(),
+            links_bytes: 0,
+        }
+    }
+
+    /// Takes a batch, of which each row is to be [held](Self::hold) or is not there.
+    pub(super) fn push(&mut self, rows: &RecordBatch) -> u32 {
+        let number = self.next_batch;
+        self.next_batch = self.next_batch.wrapping_add(1);
+        let rows = compact(rows);
+        let links = vec![Link::Gone; rows.num_rows()];
+        self.ledger.add(&rows);
+        self.links_bytes += size_of_val(&*links);
+        let first_slot = self.slots.issue(links.len());
+        self.batches.insert(number, HeldBatch { rows, links, held_rows: 0, first_slot });
+        number
+    }
+
+    /// Holds a row. It may have been [linked](Self::link) to already.
+    pub(super) fn hold(&mut self, place: RowPlace) {
+        if let Some(batch) = self.batches.get_mut(&place.batch) {
+            batch.held_rows += 1;
+            let link = &mut batch.links[place.row as usize];
+            if *link == Link::Gone {
+                *link = Link::Last;
+            }
+        }
+    }
+
+    /// Drops a batch again of which no row is held.
+    pub(super) fn seal(&mut self, batch: u32) {
+        if self.batches.get(&batch).is_some_and(|batch| batch.held_rows == 0) {
+            self.drop(batch);
+        }
+    }
+
+    fn drop(&mut self, batch: u32) {
+        if let Some(batch) = self.batches.remove(&batch) {
+            self.ledger.remove(&batch.rows);
+            self.links_bytes -= size_of_val(&*batch.links);
+        }
+    }
+
+    /// Lets a row follow another one.
+    pub(super) fn link(&mut self, last: RowPlace, next: RowPlace) {
+        if let Some(batch) = self.batches.get_mut(&last.batch) {
+            batch.links[last.row as usize] = Link::Next(next);
+        }
+    }
+
+    /// Returns the row that follows.
+    pub(super) fn next(&self, place: RowPlace) -> Option<RowPlace> {
+        match self.batches.get(&place.batch)?.links[place.row as usize] {
+            Link::Next(next) => Some(next),
+            Link::Last | Link::Gone => None,
+        }
+    }
+
+    /// Returns the batches of rows, and where each row is among these.
+    pub(super) fn pick(&self, places: &[RowPlace]) -> (Vec<&RecordBatch>, Vec<(usize, usize)>) {
+        let mut numbers: Vec<u32> = places.iter().map(|place| place.batch).collect();
+        numbers.sort_unstable();
+        numbers.dedup();
+        let batches = numbers.iter().map(|number| &self.batches[number].rows).collect();
+        let at = |place: &RowPlace| {
+            (numbers.partition_point(|number| *number < place.batch), place.row as usize)
+        };
+        (batches, places.iter().map(at).collect())
+    }
+
+    /// Lets rows go.
+    pub(super) fn release(&mut self, places: &[RowPlace]) {
+        for place in places {
+            let Some(batch) = self.batches.get_mut(&place.batch) else { continue };
+            batch.links[place.row as usize] = Link::Gone;
+            let slot = batch.first_slot + u64::from(place.row);
+            self.slots.release(slot..slot + 1);
+            batch.held_rows -= 1;
+            if batch.held_rows == 0 {
+                self.drop(place.batch);
+            }
+        }
+    }
+
+    /// Writes which rows have gone since the last time, and those that have come and are still held.
+    pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
+        let (void, unsaved) = self.slots.take();
+        writer.tombstones(NAME, VERSION, &void)?;
+        let new = self.batches.values().filter(|batch| batch.first_slot >= unsaved);
+        for HeldBatch { rows, links, first_slot, .. } in new {
+            let is_held: BooleanArray =
+                links.iter().map(|link| Some(*link != Link::Gone)).collect();
+            let rows = filter_record_batch(rows, &is_held)
+                .map_err(|error| Error::compute("write the rows of sessions", error))?;
+            let keys: Vec<ArrayRef> =
+                self.keys.iter().map(|key| rows.column(*key).clone()).collect();
+            let mut hashes = vec![0; rows.num_rows()];
+            if !keys.is_empty() {
+                hash_columns(&keys, &mut hashes)?;
+            }
+            let groups = hashes.iter().map(|hash| key_group(*hash, key_groups)).collect();
+            let slots = is_held.values().set_indices().map(|row| first_slot + row as u64).collect();
+            writer.delta(NAME, VERSION, rows, groups, slots)?;
+        }
+        Ok(())
+    }
+
+    /// Reads rows that were held.
+    pub(super) fn read(&self, state: &StateReader) -> Result<Vec<RecordBatch>> {
+        let with_schema = |rows: RecordBatch| {
+            RecordBatch::try_new(self.schema.clone(), rows.columns().to_vec()).map_err(|error| {
+                Error::Restore {
+                    what: "the rows of sessions".to_owned(),
+                    reason: error.to_string(),
+                }
+            })
+        };
+        state.keyed(NAME, VERSION)?.into_iter().map(with_schema).collect()
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.ledger.bytes() + self.links_bytes
+    }
+}

@@ -1,0 +1,164 @@
+//! The keys that have sessions, or have had one lately.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array};
+use arrow::datatypes::FieldRef;
+
+use super::session_assign::NONE;
+use crate::Result;
+use crate::hash::{hash_columns, key_group};
+use crate::state::memory::group_table::GroupTable;
+use crate::state::memory::pages::Pages;
+use crate::state::memory::timers::Timers;
+use crate::state::table::columns::numbers;
+use crate::state::table::columns::part;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
+
+const NAME: &str = "fired";
+const FORGOTTEN: &str = "forgotten";
+const VERSION: u16 = 1;
+
+/// Knows of each key its open sessions, and where the last one ended that has fired. A key is forgotten once it has
+/// none open and the watermark is a gap beyond that end: the session of a row from before would be over anyway.
+///
+/// Such a row could still join one that later rows have opened. So a key that is new may be any that its key group has
+/// forgotten, and begins with the latest end of these.
+pub(crate) struct SessionKeys {
+    table: KeyedTable,
+    gap_ms: i64,
+    /// The latest open session of each key.
+    pub(crate) latest: Pages<u32>,
+    fired: Pages<Option<TimestampMs>>,
+    /// When keys may be forgotten.
+    due: Timers,
+    /// By key group.
+    forgotten: BTreeMap<u16, TimestampMs>,
+    key_group_count: u16,
+}
+
+impl SessionKeys {
+    pub(crate) fn new(keys: &[FieldRef], gap_ms: i64, key_group_count: u16) -> Result<Self> {
+        let table = KeyedTable::new(NAME, VERSION, GroupTable::new(keys)?, None);
+        let (latest, fired, due, forgotten) = Default::default();
+        Ok(Self { table, gap_ms, latest, fired, due, forgotten, key_group_count })
+    }
+
+    /// Returns the ids of the keys of rows.
+    pub(crate) fn intern(
+        &mut self,
+        rows: usize,
+        keys: &[ArrayRef],
+        hashes: &[u64],
+    ) -> Result<Vec<u32>> {
+        let mut ids = Vec::new();
+        self.table.intern(rows, keys, hashes, &mut ids)?;
+        self.latest.grow(self.table.id_bound(), || NONE);
+        self.fired.grow(self.table.id_bound(), || None);
+        Ok(ids)
+    }
+
+    /// Tells whether a session of a key, which has this hash, may have fired that ends at a time or later.
+    #[inline]
+    pub(crate) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
+        if self.is_unused(id)
+            && let Some(end) = self.forgotten.get(&key_group(hash, self.key_group_count))
+        {
+            self.fire(id, *end);
+        }
+        self.fired[id as usize] >= Some(time)
+    }
+
+    fn is_unused(&self, id: u32) -> bool {
+        self.latest[id as usize] == NONE && self.fired[id as usize].is_none()
+    }
+
+    /// Notes that a session has fired.
+    pub(crate) fn fire(&mut self, id: u32, end: TimestampMs) {
+        self.fired[id as usize] = self.fired[id as usize].max(Some(end));
+        self.table.mark(&[id]);
+        self.due.set(end.saturating_add(self.gap_ms), id);
+    }
+
+    /// Notes whether a key has rows, for one who does not list its sessions here.
+    pub(crate) fn set_open(&mut self, id: u32, is_open: bool) {
+        let was_open =
+            std::mem::replace(&mut self.latest[id as usize], if is_open { 0 } else { NONE })
+                != NONE;
+        if let Some(end) = self.fired[id as usize].filter(|_| was_open && !is_open) {
+            self.due.set(end.saturating_add(self.gap_ms), id);
+        }
+    }
+
+    /// Forgets the keys whose last session is long over.
+    pub(crate) fn forget(&mut self, passed: TimestampMs) {
+        for id in self.due.take_due(passed) {
+            let is_old = |end: &mut TimestampMs| end.saturating_add(self.gap_ms) <= passed;
+            if self.latest[id as usize] == NONE
+                && let Some(end) = self.fired[id as usize].take_if(is_old)
+            {
+                let group = self.table.key_groups(&[id], self.key_group_count)[0];
+                let latest = self.forgotten.entry(group).or_insert(end);
+                *latest = end.max(*latest);
+                self.table.free(id);
+            }
+        }
+    }
+
+    /// Forgets those of these keys whose rows were all left out.
+    pub(crate) fn free_unused(&mut self, ids: &[u32]) {
+        for id in ids {
+            if self.is_unused(*id) {
+                self.table.free(*id);
+            }
+        }
+    }
+
+    /// Writes the ends that have changed. Open sessions follow from their rows.
+    pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
+        let groups: Vec<u16> = self.forgotten.keys().copied().collect();
+        let columns: Vec<ArrayRef> = vec![
+            Arc::new(Int64Array::from_iter_values(groups.iter().copied().map(i64::from))),
+            Arc::new(Int64Array::from_iter_values(self.forgotten.values().copied())),
+        ];
+        writer.keyed(FORGOTTEN, VERSION, part(columns, groups.len())?, groups)?;
+        // Without keys there is a group before the first row.
+        self.fired.grow(self.table.id_bound(), || None);
+        let changed = self.table.take_changes(writer)?.into_iter();
+        let (ids, ends): (Vec<u32>, Vec<TimestampMs>) =
+            changed.filter_map(|id| Some((id, self.fired[id as usize]?))).unzip();
+        let mut columns: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(ends))];
+        columns.extend(self.table.keys(&ids)?);
+        let key_groups = self.table.key_groups(&ids, self.key_group_count);
+        self.table.save(&ids, part(columns, ids.len())?, key_groups, writer)
+    }
+
+    pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
+        for rows in state.keyed(FORGOTTEN, VERSION)? {
+            let (groups, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
+            let groups = groups.values().iter().map(|group| *group as u16);
+            self.forgotten.extend(groups.zip(ends.values().iter().copied()));
+        }
+        for (_, rows) in self.table.saved(state)? {
+            let (ends, mut hashes) = (numbers(&rows, 0)?, Vec::new());
+            let keys = &rows.columns()[1..];
+            hash_columns(keys, &mut hashes)?;
+            for (id, end) in self.intern(rows.num_rows(), keys, &hashes)?.iter().zip(ends.values())
+            {
+                self.fire(*id, *end);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes()
+            + self.latest.memory_bytes()
+            + self.fired.memory_bytes()
+            + self.due.memory_bytes()
+    }
+}

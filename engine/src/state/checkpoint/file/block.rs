@@ -1,0 +1,89 @@
+//! The rows of one block: an Arrow IPC stream (LZ4) in which the columns are all null that are not worth compressing,
+//! and where there are any, a plain one of these.
+
+use std::io::Cursor;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, NullArray, RecordBatch};
+use arrow::datatypes::{DataType, Field, Schema};
+use arrow::error::ArrowError;
+use arrow::ipc::CompressionType;
+use arrow::ipc::reader::StreamReader;
+use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
+
+use crate::batch::record_batch;
+use crate::batch::size::row_bytes;
+use crate::batch::views;
+use crate::state::checkpoint::narrow::{is_narrowed, map_columns, narrow, widen};
+
+type Result<T> = std::result::Result<T, ArrowError>;
+
+/// What the field of a column says that is left to the second stream. Before version 3 these were the narrowed ones.
+const PLAIN: &str = "block.plain";
+/// So many bytes of a column are compressed to see what that is worth.
+const SAMPLE_BYTES: usize = 2048;
+
+pub(super) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
+    let rows = narrow(&views::compact(rows))?;
+    let mut plain = Vec::new();
+    let others = map_columns(&rows, |field, column| {
+        if !is_narrowed(field) && shrinks(column) {
+            return Ok(None);
+        }
+        plain.push((field.clone(), Arc::clone(column)));
+        let nulls = Field::new(field.name(), DataType::Null, true);
+        let nulls = nulls.with_metadata([(PLAIN.to_owned(), String::new())].into());
+        Ok(Some((nulls, Arc::new(NullArray::new(column.len())) as _)))
+    })?;
+    let mut block = Vec::new();
+    write_stream(&others, Some(CompressionType::LZ4_FRAME), &mut block)?;
+    if !plain.is_empty() {
+        let (fields, columns): (Vec<_>, _) = plain.into_iter().unzip();
+        let plain = record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())?;
+        // With room for the description and the padding of each column.
+        block.reserve_exact(row_bytes(&plain) + 1024 * plain.num_columns());
+        write_stream(&plain, None, &mut block)?;
+    }
+    // The buffer has grown by doubling.
+    block.shrink_to_fit();
+    Ok(block)
+}
+
+/// Guesses whether LZ4 halves a column. Where it finds little it is slowest, and takes longer than writing the rest.
+fn shrinks(column: &ArrayRef) -> bool {
+    let data = column.to_data();
+    let largest = data.buffers().iter().max_by_key(|buffer| buffer.len());
+    let sample = largest.and_then(|buffer| buffer.get(..SAMPLE_BYTES));
+    let sample = sample.filter(|_| data.child_data().is_empty());
+    sample.is_none_or(|sample| lz4_flex::compress(sample).len() <= SAMPLE_BYTES / 2)
+}
+
+pub(super) fn decode(block: &[u8]) -> Result<RecordBatch> {
+    let mut rest = Cursor::new(block);
+    let others = read_stream(&mut rest)?;
+    if rest.position() == block.len() as u64 {
+        return Ok(others);
+    }
+    let (schema, columns, _) = read_stream(&mut rest)?.into_parts();
+    let mut plain = schema.fields().iter().map(|field| (**field).clone()).zip(columns);
+    let is_left = |field: &Field| field.metadata().contains_key(PLAIN) || is_narrowed(field);
+    widen(&map_columns(&others, |field, _| Ok(is_left(field).then(|| plain.next()).flatten()))?)
+}
+
+fn write_stream(
+    rows: &RecordBatch,
+    compression: Option<CompressionType>,
+    block: &mut Vec<u8>,
+) -> Result<()> {
+    let options = IpcWriteOptions::default().try_with_compression(compression)?;
+    let mut writer = StreamWriter::try_new_with_options(block, rows.schema_ref(), options)?;
+    writer.write(rows)?;
+    writer.finish()
+}
+
+/// Reads a stream of one batch, up to its end.
+fn read_stream(block: &mut Cursor<&[u8]>) -> Result<RecordBatch> {
+    let batches = StreamReader::try_new(block, None)?.collect::<Result<Vec<_>>>()?;
+    let several = |all: Vec<_>| ArrowError::IpcError(format!("it has {} batches", all.len()));
+    batches.try_into().map(|[rows]: [_; 1]| rows).map_err(several)
+}

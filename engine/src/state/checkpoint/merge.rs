@@ -1,0 +1,181 @@
+//! What is left of a chain of deltas.
+
+use std::collections::BTreeMap;
+
+use arrow::compute::concat_batches;
+
+use crate::batch::size::row_bytes;
+use crate::state::table::slots::{SlotSet, numbers};
+use crate::state::{StateKind, StateTable};
+use crate::{Error, OperatorId, Result};
+
+/// Tables are put together until they take so many bytes.
+const GATHERED_BYTES: usize = 1 << 20;
+
+/// Tables of several operators and subtasks, in the order in which they were written.
+pub type StateTables = Vec<(OperatorId, StateTable)>;
+
+/// Takes a chain from its newest tables to its oldest, and holds nothing but their tombstones.
+#[derive(Debug, Default)]
+pub struct Merger {
+    /// By operator, subtask, and the table's name and version.
+    void: BTreeMap<(OperatorId, u32, String, u16), SlotSet>,
+}
+
+impl Merger {
+    /// Takes tables that were written before all so far, and returns their rows that still stand.
+    ///
+    /// # Errors
+    /// `Restore` where a delta has no slots.
+    pub fn older(&mut self, tables: StateTables) -> Result<StateTables> {
+        let mut standing = Vec::new();
+        for (operator, table) in tables.into_iter().rev() {
+            let key = |subtask| (operator, subtask, table.name.clone(), table.version);
+            match table.kind {
+                StateKind::Tombstones { subtask } => {
+                    self.void.entry(key(subtask)).or_default().add_rows(&table.rows)?;
+                }
+                StateKind::Delta { subtask } if let Some(void) = self.void.get(&key(subtask)) => {
+                    standing.push((operator, without(table, void)?));
+                }
+                StateKind::Delta { .. } | StateKind::Full => standing.push((operator, table)),
+            }
+        }
+        standing.retain(|(_, table)| table.rows.num_rows() > 0);
+        standing.reverse();
+        Ok(standing)
+    }
+
+    /// Returns all tombstones that it has seen. Where the chain has older tables, they go before those that stand.
+    ///
+    /// # Errors
+    /// `Compute`, which is a bug.
+    pub fn tombstones(self) -> Result<StateTables> {
+        let table = |((operator, subtask, name, version), void): (_, SlotSet)| {
+            let (kind, rows) = (StateKind::Tombstones { subtask }, void.to_rows()?);
+            Ok((operator, StateTable { name, version, kind, rows, key_groups: None }))
+        };
+        self.void.into_iter().map(table).collect()
+    }
+}
+
+fn without(table: StateTable, void: &SlotSet) -> Result<StateTable> {
+    let slots = numbers(table.rows.columns().last())?;
+    let stands = slots.iter().map(|slot| !void.contains(*slot)).collect();
+    table.filter(stands)
+}
+
+/// Puts small pieces of one table together, each of which would be a block of a file. No tombstones are among them.
+///
+/// # Errors
+/// `Compute` where Arrow cannot.
+pub fn gather(mut tables: StateTables) -> Result<StateTables> {
+    let key =
+        |(operator, table): &(OperatorId, StateTable)| (*operator, table.kind, table.name.clone());
+    tables.sort_by_cached_key(key);
+    let mut bytes = 0;
+    let runs = tables.chunk_by(|one, next| {
+        bytes += row_bytes(&one.1.rows);
+        let is_alike = key(one) == key(next) && one.1.rows.schema() == next.1.rows.schema();
+        let joins = is_alike && bytes + row_bytes(&next.1.rows) < GATHERED_BYTES;
+        bytes = if joins { bytes } else { 0 };
+        joins
+    });
+    runs.map(concat).collect()
+}
+
+fn concat(pieces: &[(OperatorId, StateTable)]) -> Result<(OperatorId, StateTable)> {
+    let (operator, mut whole) = pieces[0].clone();
+    if pieces.len() > 1 {
+        let tables = || pieces.iter().map(|(_, table)| table);
+        whole.rows = concat_batches(whole.rows.schema_ref(), tables().map(|table| &table.rows))
+            .map_err(|error| Error::compute("put deltas together", error))?;
+        if let Some(groups) = &mut whole.key_groups {
+            groups.extend(tables().skip(1).flat_map(|table| table.key_groups.iter().flatten()));
+        }
+    }
+    Ok((operator, whole))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, RecordBatch, UInt64Array};
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::state::table::slots::ChangedSlots;
+    use crate::state::{StateReader, StateWriter};
+
+    /// A list of numbers, each in the key group of its last digit, and the chain of its deltas.
+    #[derive(Default)]
+    struct Model {
+        values: Vec<u64>,
+        changed: ChangedSlots,
+        chain: StateTables,
+    }
+
+    impl Model {
+        fn snapshot(&mut self) {
+            let (void, ids) = self.changed.take(self.values.len());
+            let values: Vec<u64> = ids.iter().map(|id| self.values[*id as usize]).collect();
+            let groups = values.iter().map(|value| (value % 10) as u16).collect();
+            let values = Arc::new(UInt64Array::from(values)) as ArrayRef;
+            let rows = RecordBatch::try_from_iter([("value", values)]).unwrap();
+            let slots = ids.iter().map(|id| self.changed.slot(*id)).collect();
+            let mut writer = StateWriter::default();
+            writer.tombstones("values", 1, &void).unwrap();
+            writer.delta("values", 1, rows, groups, slots).unwrap();
+            self.chain.extend(writer.finish().0.into_iter().map(|table| (OperatorId(1), table)));
+        }
+
+        fn compact(&mut self, from: usize) {
+            let mut merger = Merger::default();
+            let standing = merger.older(self.chain.split_off(from)).unwrap();
+            self.chain.extend(merger.tombstones().unwrap());
+            self.chain.extend(gather(standing).unwrap());
+        }
+
+        fn check(&self, groups: std::ops::Range<u16>) {
+            let tables = self.chain.iter().map(|(_, table)| table.clone()).collect();
+            let read = StateReader::new(tables, groups.clone()).keyed("values", 1).unwrap();
+            let mut found: Vec<u64> = read
+                .iter()
+                .flat_map(|rows| numbers(rows.columns().last()).unwrap())
+                .copied()
+                .collect();
+            let mut expected = self.values.clone();
+            expected.retain(|value| groups.contains(&((value % 10) as u16)));
+            found.sort_unstable();
+            expected.sort_unstable();
+            assert_eq!(found, expected);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn deltas_give_the_whole_however_they_are_compacted_and_divided(
+            steps in prop::collection::vec((0..10, 0..1000_usize), 0..100),
+            cut in 0..10_u16,
+        ) {
+            let mut model = Model::default();
+            for (step, number) in steps {
+                let id = number % model.values.len().max(1);
+                match step {
+                    0 | 1 => model.values.extend((number as u64..).take(number % 90)),
+                    2..=5 if !model.values.is_empty() => {
+                        model.values[id] += 1001;
+                        model.changed.mark(id as u32);
+                    }
+                    6 => model.changed.drop_first(model.values.drain(..id).len()),
+                    7 => model.compact(number % model.chain.len().max(1)),
+                    _ => model.snapshot(),
+                }
+            }
+            model.snapshot();
+            model.check(0..cut);
+            model.check(cut..10);
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Builds and reads the columns of state tables.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
+use arrow::datatypes::{DataType, Field, Int64Type, Schema};
+
+use crate::batch::record_batch;
+use crate::{Error, Result};
+
+/// Puts columns without names together.
+pub(crate) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
+    let fields: Vec<_> = columns
+        .iter()
+        .enumerate()
+        .map(|(index, column)| Field::new(format!("c{index}"), column.data_type().clone(), true))
+        .collect();
+    record_batch(Arc::new(Schema::new(fields)), columns, rows)
+        .map_err(|error| Error::compute("put states together", error))
+}
+
+/// Returns a column of the state that must be of 64-bit integers.
+pub(crate) fn numbers(rows: &RecordBatch, index: usize) -> Result<Int64Array> {
+    let found = rows.columns().get(index).cloned();
+    found
+        .filter(|column| column.data_type() == &DataType::Int64)
+        .map(|column| column.as_primitive::<Int64Type>().clone())
+        .ok_or_else(|| Error::Restore {
+            what: "WindowAggregate".to_owned(),
+            reason: format!("state column {index} is not a number"),
+        })
+}
+
+/// Puts a column behind those of a batch.
+pub(crate) fn with_column(rows: RecordBatch, name: &str, column: ArrayRef) -> Result<RecordBatch> {
+    let (schema, mut columns, _) = rows.into_parts();
+    let mut fields = schema.fields().to_vec();
+    fields.push(Arc::new(Field::new(name, column.data_type().clone(), false)));
+    columns.push(column);
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
+        .map_err(|error| crate::Error::compute(format!("add {name} to rows of state"), error))
+}

@@ -1,0 +1,250 @@
+//! Keys that outlive checkpoints.
+
+use std::time::Duration;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+
+use super::slots::ChangedSlots;
+use super::ttl::{Ttl, take_times, with_times, without_times};
+use crate::Result;
+use crate::hash::key_group;
+use crate::state::memory::group_table::GroupTable;
+use crate::state::memory::pages::Pages;
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
+
+/// The time of a key that was saved without a time to live: the first sweep counts as its last write.
+const UNKNOWN: TimestampMs = TimestampMs::MIN;
+
+/// Gives keys dense ids, and knows which of them have changed since the last snapshot and which have expired.
+/// Its user keeps the values in columns by id, and says when it changes one.
+pub(crate) struct KeyedTable {
+    name: &'static str,
+    version: u16,
+    keys: GroupTable,
+    changed: ChangedSlots,
+    ttl: Option<Ttl>,
+    /// When each key was written last, where there is a time to live.
+    written: Pages<TimestampMs>,
+}
+
+impl KeyedTable {
+    /// Makes the table that has this name and layout in checkpoints.
+    pub(crate) fn new(
+        name: &'static str,
+        version: u16,
+        keys: GroupTable,
+        ttl: Option<Duration>,
+    ) -> Self {
+        let (changed, written) = Default::default();
+        Self { name, version, keys, changed, ttl: ttl.map(Ttl::new), written }
+    }
+
+    /// Returns a bound that all ids are below.
+    pub(crate) fn id_bound(&self) -> usize {
+        self.keys.id_bound()
+    }
+
+    /// See [`GroupTable::intern`].
+    pub(crate) fn intern(
+        &mut self,
+        rows: usize,
+        keys: &[ArrayRef],
+        hashes: &[u64],
+        found: &mut Vec<u32>,
+    ) -> Result<()> {
+        self.keys.intern(rows, keys, hashes, found)?;
+        if self.ttl.is_some() {
+            self.written.grow(self.keys.id_bound(), || UNKNOWN);
+        }
+        Ok(())
+    }
+
+    /// See [`GroupTable::keys`].
+    pub(crate) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.keys.keys(ids)
+    }
+
+    /// Returns which of `count` key groups keys are in; without key columns, the first.
+    pub(crate) fn key_groups(&self, ids: &[u32], count: u16) -> Vec<u16> {
+        let group =
+            |id: &u32| if self.keys.has_keys() { key_group(self.keys.hash(*id), count) } else { 0 };
+        ids.iter().map(group).collect()
+    }
+
+    /// Notes that the values of keys change.
+    #[inline]
+    pub(crate) fn mark(&mut self, ids: &[u32]) {
+        for id in ids {
+            self.changed.mark(*id);
+        }
+    }
+
+    /// Lets the time to live of keys begin anew.
+    pub(crate) fn renew(&mut self, ids: &[u32], now: TimestampMs) {
+        let Some(ttl) = &mut self.ttl else { return };
+        ttl.plan(now);
+        for id in ids {
+            self.written[*id as usize] = now;
+        }
+        self.mark(ids);
+    }
+
+    /// Forgets a key; its id is given to another one later.
+    pub(crate) fn free(&mut self, id: u32) {
+        self.keys.free(id);
+        self.changed.mark(id);
+    }
+
+    /// Tells whether keys have a time to live. No operator takes a row back before it has emitted it, so where they do, a
+    /// row that is taken back and is not there has expired.
+    pub(crate) fn expires(&self) -> bool {
+        self.ttl.is_some()
+    }
+
+    /// Returns when to ask for keys that have [expired](Self::expired).
+    pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
+        self.ttl.as_ref()?.next_sweep()
+    }
+
+    /// Returns the keys that have outlived their time, to be freed.
+    pub(crate) fn expired(&mut self, now: TimestampMs) -> Vec<u32> {
+        let Some(ttl) = &mut self.ttl else { return Vec::new() };
+        let old = ttl.sweep(now);
+        let mut expired = Vec::new();
+        for (id, written) in
+            (0..).zip(self.written.iter_mut()).filter(|(id, _)| self.keys.is_live(*id))
+        {
+            if *written == UNKNOWN {
+                *written = now;
+            }
+            if *written <= old { expired.push(id) } else { ttl.plan(now) }
+        }
+        expired
+    }
+
+    /// Begins a snapshot: writes tombstones, and returns the keys that are to be [saved](Self::save).
+    pub(crate) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
+        let (void, mut ids) = self.changed.take(self.keys.id_bound());
+        writer.tombstones(self.name, self.version, &void)?;
+        ids.retain(|id| self.keys.is_live(*id));
+        Ok(ids)
+    }
+
+    /// Saves rows, each of the key at its place in `ids`.
+    pub(crate) fn save(
+        &self,
+        ids: &[u32],
+        mut rows: RecordBatch,
+        key_groups: Vec<u16>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        if self.ttl.is_some() {
+            rows = with_times(rows, ids.iter().map(|id| self.written[*id as usize]))?;
+        } else {
+            rows = without_times(rows)?;
+        }
+        let slots = ids.iter().map(|id| self.changed.slot(*id)).collect();
+        writer.delta(self.name, self.version, rows, key_groups, slots)
+    }
+
+    /// Takes a snapshot that has no rows.
+    pub(crate) fn save_nothing(&mut self, writer: &mut StateWriter) -> Result<()> {
+        writer.tombstones(self.name, self.version, &self.changed.take(0).0)
+    }
+
+    /// Returns the rows that were saved, with the times for [`restore_times`](Self::restore_times).
+    pub(crate) fn saved(
+        &self,
+        state: &StateReader,
+    ) -> Result<Vec<(Option<Int64Array>, RecordBatch)>> {
+        let batches = state.keyed(self.name, self.version)?.into_iter();
+        Ok(batches.map(|mut rows| (take_times(&mut rows), rows)).collect())
+    }
+
+    /// Notes when keys were written that have come back from a checkpoint.
+    pub(crate) fn restore_times(&mut self, ids: &[u32], times: Option<&Int64Array>) {
+        for (id, time) in ids.iter().zip(times.into_iter().flat_map(Int64Array::values)) {
+            if *time != UNKNOWN {
+                self.renew(&[*id], *time);
+            }
+        }
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.keys.memory_bytes() + self.written.memory_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use arrow::array::AsArray;
+    use arrow::datatypes::{DataType, Field, Int64Type};
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::hash::hash_columns;
+
+    const TTL_MS: i64 = 20;
+    const KEY_GROUPS: u16 = 8;
+
+    fn write(table: &mut KeyedTable, key: i64, now: TimestampMs) -> u32 {
+        let keys: [ArrayRef; 1] = [Arc::new(Int64Array::from(vec![key]))];
+        let (mut hashes, mut ids) = (Vec::new(), Vec::new());
+        hash_columns(&keys, &mut hashes).unwrap();
+        table.intern(1, &keys, &hashes, &mut ids).unwrap();
+        table.renew(&ids, now);
+        ids[0]
+    }
+
+    fn snapshot(table: &mut KeyedTable, writer: &mut StateWriter) {
+        let ids = table.take_changes(writer).unwrap();
+        let rows = RecordBatch::try_from_iter([("key", table.keys(&ids).unwrap().remove(0))]);
+        table.save(&ids, rows.unwrap(), table.key_groups(&ids, KEY_GROUPS), writer).unwrap();
+    }
+
+    proptest! {
+        #[test]
+        fn deltas_give_the_keys_that_live_and_their_times_in_any_division(
+            steps in prop::collection::vec((0..8, 0..30_i64), 0..200),
+            cut in 0..KEY_GROUPS,
+        ) {
+            let keys = GroupTable::new(&[Arc::new(Field::new("key", DataType::Int64, false))]);
+            let ttl = Some(Duration::from_millis(TTL_MS as u64));
+            let mut table = KeyedTable::new("keys", 1, keys.unwrap(), ttl);
+            let (mut model, mut writer) = (BTreeMap::new(), StateWriter::default());
+            for (now, (step, key)) in (0..).zip(steps) {
+                match step {
+                    0 => snapshot(&mut table, &mut writer),
+                    1 => {
+                        table.expired(now).into_iter().for_each(|id| table.free(id));
+                        model.retain(|_, written| *written > now - TTL_MS);
+                    }
+                    2 => {
+                        let id = write(&mut table, key, now);
+                        table.free(id);
+                        model.remove(&key);
+                    }
+                    _ => {
+                        write(&mut table, key, now);
+                        model.insert(key, now);
+                    }
+                }
+            }
+            snapshot(&mut table, &mut writer);
+            let (deltas, mut found) = (writer.finish().0, Vec::new());
+            for groups in [0..cut, cut..KEY_GROUPS] {
+                for (times, rows) in table.saved(&StateReader::new(deltas.clone(), groups)).unwrap() {
+                    let keys = rows.column(0).as_primitive::<Int64Type>().values().to_vec();
+                    found.extend(keys.into_iter().zip(times.unwrap().values().to_vec()));
+                }
+            }
+            found.sort_unstable();
+            prop_assert_eq!(found, Vec::from_iter(model));
+        }
+    }
+}

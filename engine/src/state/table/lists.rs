@@ -1,0 +1,154 @@
+//! Lists that grow at their end and go as a whole, such as the rows of a window.
+
+use std::ops::Range;
+
+use arrow::array::RecordBatch;
+
+use super::slots::SlotSet;
+use crate::Result;
+use crate::state::StateWriter;
+
+/// What checkpoints have of one list. Whoever changes the list otherwise than by appending resets it.
+///
+/// The first snapshot that sees a list has it in full, as most are gone by the next and then cost nothing any more. One
+/// that stays gets a slot, and from then on only what was appended is written.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum Saved {
+    #[default]
+    Nothing,
+    InFull,
+    Deltas {
+        slot: u64,
+        items: usize,
+    },
+}
+
+impl Saved {
+    /// Returns which of the list's items the snapshot that is under way has to write.
+    pub(crate) fn take_unsaved(&mut self, length: usize) -> Range<usize> {
+        match self {
+            Self::Nothing | Self::InFull => 0..length,
+            Self::Deltas { items, .. } => std::mem::replace(items, length)..length,
+        }
+    }
+}
+
+/// The lists that make up one table of a checkpoint. Their items stay with their user.
+#[derive(Debug)]
+pub(crate) struct Lists {
+    name: &'static str,
+    version: u16,
+    /// Those of the last snapshot, rising.
+    slots: Vec<u64>,
+    next_slot: u64,
+}
+
+impl Lists {
+    pub(crate) fn new(name: &'static str, version: u16) -> Self {
+        Self { name, version, slots: Vec::new(), next_slot: 0 }
+    }
+
+    /// Begins a snapshot of these lists, and voids what was written of all others.
+    pub(crate) fn begin<'a>(
+        &mut self,
+        lists: impl Iterator<Item = &'a mut Saved>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        let before = std::mem::take(&mut self.slots);
+        for saved in lists {
+            match saved {
+                Saved::Nothing => *saved = Saved::InFull,
+                Saved::InFull => {
+                    *saved = Saved::Deltas { slot: self.next_slot, items: 0 };
+                    self.slots.push(self.next_slot);
+                    self.next_slot += 1;
+                }
+                Saved::Deltas { slot, .. } => self.slots.push(*slot),
+            }
+        }
+        self.slots.sort_unstable();
+        let mut void = SlotSet::default();
+        for slot in before.into_iter().filter(|slot| self.slots.binary_search(slot).is_err()) {
+            void.push(slot..slot + 1);
+        }
+        writer.tombstones(self.name, self.version, &void)
+    }
+
+    /// Writes [unsaved](Saved::take_unsaved) rows of a list. Without key groups every subtask gets them back.
+    pub(crate) fn write(
+        &self,
+        saved: Saved,
+        rows: RecordBatch,
+        key_groups: Option<Vec<u16>>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        let slots = match saved {
+            Saved::Deltas { slot, .. } => Some(vec![slot; rows.num_rows()]),
+            Saved::Nothing | Saved::InFull => None,
+        };
+        writer.rows(self.name, self.version, rows, key_groups, slots)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, AsArray as _, UInt8Array};
+    use arrow::datatypes::UInt8Type;
+
+    use super::*;
+    use crate::state::{StateKind, StateReader, StateTable};
+
+    type Model = BTreeMap<u8, (Saved, Vec<u8>)>;
+
+    fn snapshot(lists: &mut Lists, model: &mut Model) -> Vec<StateTable> {
+        let mut writer = StateWriter::new(0, None);
+        lists.begin(model.values_mut().map(|(saved, _)| saved), &mut writer).unwrap();
+        for (saved, items) in model.values_mut() {
+            let new: ArrayRef =
+                Arc::new(UInt8Array::from(items[saved.take_unsaved(items.len())].to_vec()));
+            lists
+                .write(*saved, RecordBatch::try_from_iter([("n", new)]).unwrap(), None, &mut writer)
+                .unwrap();
+        }
+        writer.gather().unwrap();
+        writer.finish().0
+    }
+
+    fn check(steps: Vec<(u8, u8)>) {
+        let (mut lists, mut model, mut chain) =
+            (Lists::new("t", 1), Model::new(), Vec::<StateTable>::new());
+        let mut written = 0;
+        for (item, (list, step)) in (0..).zip(steps) {
+            match step {
+                0 => drop(model.remove(&list)),
+                _ => model.entry(list).or_default().1.push(item),
+            }
+            let new = snapshot(&mut lists, &mut model);
+            written += new.iter().map(|table| table.rows.num_rows()).sum::<usize>();
+            assert!(written <= 2 * usize::from(item + 1), "an item is written twice at most");
+            chain.retain(|table| table.kind != StateKind::Full);
+            chain.extend(new);
+            let read = StateReader::new(chain.clone(), 0..1).list("t", 1).unwrap();
+            let mut found: Vec<_> = read
+                .iter()
+                .flat_map(|it| it.column(0).as_primitive::<UInt8Type>().values())
+                .collect();
+            let mut expected: Vec<_> = model.values().flat_map(|(_, items)| items).collect();
+            found.sort();
+            expected.sort();
+            assert_eq!(found, expected);
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_chain_has_the_lists_that_there_are(
+            steps in proptest::collection::vec((0_u8..4, 0_u8..4), 0..30),
+        ) {
+            check(steps);
+        }
+    }
+}

@@ -1,0 +1,347 @@
+//! The rows of each key in their order: what Top-N and OVER keep.
+
+mod row_format;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+use arrow::datatypes::{Int32Type, SchemaRef};
+
+use self::row_format::RowFormat;
+use crate::batch::{TARGET_BATCH_ROWS, record_batch};
+use crate::graph::SortKey;
+use crate::hash::hash_columns;
+use crate::state::memory::group_table::GroupTable;
+use crate::state::memory::pages::{Pages, Place};
+use crate::state::memory::ranked::{RankedRow, RankedRows, RowBytes};
+use crate::state::table::columns::with_column;
+use crate::state::table::keyed_table::KeyedTable;
+use crate::state::{Counts, StateReader, StateWriter};
+use crate::time::TimestampMs;
+use crate::work;
+use crate::{Error, Result};
+
+const NAME: &str = "rows";
+const VERSION: u16 = 1;
+const COPIES: &str = "__copies";
+
+/// How rows are divided into groups and ordered within them.
+pub(crate) struct Order<'a> {
+    pub(crate) keys: &'a [usize],
+    pub(crate) by: &'a [SortKey],
+    /// Whether it counts who is alike in what rows are ordered by.
+    pub(crate) has_peers: bool,
+}
+
+/// Rows of groups, as bytes in their order. Those that are alike in what they are ordered by are ordered
+/// by their other columns, so that it makes no difference in which order they come.
+pub(crate) struct OrderedGroups {
+    keys: Vec<usize>,
+    schema: SchemaRef,
+    format: RowFormat,
+    table: KeyedTable,
+    groups: Pages<RankedRows>,
+    /// What the groups hold beside `bytes` and themselves.
+    groups_bytes: usize,
+    bytes: RowBytes,
+    key_group_count: u16,
+    hashes: Vec<u64>,
+    buffer: Vec<u8>,
+    pub(crate) counts: Counts,
+}
+
+impl OrderedGroups {
+    /// Starts without rows of a schema. `expires` tells whether groups may be dropped that are not used
+    /// for long.
+    ///
+    /// # Errors
+    /// `Invalid` where rows cannot be ordered.
+    pub(crate) fn new(
+        order: &Order<'_>,
+        schema: &SchemaRef,
+        key_group_count: u16,
+        ttl: Option<Duration>,
+    ) -> Result<Self> {
+        let keys: Vec<_> =
+            order.keys.iter().map(|key| Arc::clone(&schema.fields()[*key])).collect();
+        let ttl = ttl.filter(|_| !keys.is_empty());
+        Ok(Self {
+            keys: order.keys.to_vec(),
+            schema: schema.clone(),
+            format: RowFormat::new(order, schema)?,
+            table: KeyedTable::new(NAME, VERSION, GroupTable::new(&keys)?, ttl),
+            groups: Pages::default(),
+            groups_bytes: 0,
+            bytes: RowBytes::default(),
+            key_group_count,
+            hashes: Vec::new(),
+            buffer: Vec::new(),
+            counts: Counts::default(),
+        })
+    }
+
+    /// Encodes the rows of a batch and returns the groups that they are of.
+    pub(crate) fn find(&mut self, rows: &RecordBatch, now: TimestampMs) -> Result<Vec<u32>> {
+        let ids = self.intern(rows)?;
+        self.table.renew(&ids, now);
+        self.format.encode(rows)?;
+        Ok(ids)
+    }
+
+    /// Does so with rows that may be among the first `count` of their group, and leaves others out: most
+    /// are told by what they are ordered by.
+    pub(crate) fn find_first(
+        &mut self,
+        rows: &RecordBatch,
+        count: i64,
+        now: TimestampMs,
+    ) -> Result<Vec<u32>> {
+        let ids = self.intern(rows)?;
+        self.table.renew(&ids, now);
+        if !self.format.encode_order(rows)? {
+            self.format.encode(rows)?;
+            return Ok(ids);
+        }
+        let may_be_first = |row: &u32| {
+            let group = &self.groups[ids[*row as usize] as usize];
+            group.len() < count || !group.ends_before(&self.bytes, self.format.order(*row as usize))
+        };
+        let first = (0..ids.len() as u32).filter(may_be_first).collect();
+        let first = self.first_of_batch(first, &ids, count.max(1) as usize);
+        if first.len() == ids.len() {
+            self.format.encode(rows)?;
+            return Ok(ids);
+        }
+        let found = first.iter().map(|row| ids[*row as usize]).collect();
+        let rows = take_record_batch(rows, &UInt32Array::from(first))
+            .map_err(|error| Error::compute("pick the first rows", error))?;
+        self.format.encode(&rows)?;
+        Ok(found)
+    }
+
+    /// Leaves out those of some rows that come behind `count` others of them in their group.
+    fn first_of_batch(&self, mut rows: Vec<u32>, ids: &[u32], count: usize) -> Vec<u32> {
+        let id_and_row = |row: &u32| u64::from(ids[*row as usize]) << 32 | u64::from(*row);
+        let mut by_group: Vec<u64> = rows.iter().map(id_and_row).collect();
+        by_group.sort_unstable();
+        let row = |both: &u64| *both as u32 as usize;
+        let order = |both: &u64| self.format.order(row(both));
+        let mut is_behind = vec![false; ids.len()];
+        for group in
+            by_group.chunk_by_mut(|one, next| one >> 32 == next >> 32).filter(|it| it.len() > count)
+        {
+            let (_, last, rest) = group.select_nth_unstable_by_key(count - 1, order);
+            // Ties are broken by the other columns.
+            for other in rest {
+                is_behind[row(other)] = order(other) != order(last);
+            }
+        }
+        rows.retain(|row| !is_behind[*row as usize]);
+        rows
+    }
+
+    fn intern(&mut self, rows: &RecordBatch) -> Result<Vec<u32>> {
+        let keys: Vec<ArrayRef> = self.keys.iter().map(|key| rows.column(*key).clone()).collect();
+        let mut ids = Vec::new();
+        hash_columns(&keys, &mut self.hashes)?;
+        self.table.intern(rows.num_rows(), &keys, &self.hashes, &mut ids)?;
+        self.groups.grow(self.table.id_bound(), RankedRows::default);
+        Ok(ids)
+    }
+
+    /// Returns a bound that the ids of all groups are below.
+    pub(crate) fn bound(&self) -> usize {
+        self.table.id_bound()
+    }
+
+    /// Returns the rows of a group.
+    pub(crate) fn group(&self, id: u32) -> &RankedRows {
+        &self.groups[id as usize]
+    }
+
+    /// Returns the bytes of a row.
+    #[inline]
+    pub(crate) fn row(&self, place: Place) -> &[u8] {
+        self.bytes.get(place)
+    }
+
+    /// Returns the bytes that rows have in common that are alike in what they are ordered by.
+    pub(crate) fn order_of(&self, place: Place) -> &[u8] {
+        self.format.order_of(self.bytes.get(place))
+    }
+
+    /// Tells whether a row of the last batch would come behind `count` others.
+    pub(crate) fn is_beyond(&mut self, id: u32, row: usize, count: i64) -> bool {
+        let group = &self.groups[id as usize];
+        group.len() >= count && group.is_behind(&self.bytes, self.format.row(row, &mut self.buffer))
+    }
+
+    /// Adds so many copies of a row of the last batch to its group, or takes them away. Returns the
+    /// row with the copies that it has then, or `None` for the retraction of an expired row.
+    pub(crate) fn add(&mut self, id: u32, row: usize, copies: i32) -> Option<RankedRow> {
+        self.table.mark(&[id]);
+        let group = &mut self.groups[id as usize];
+        let row = self.format.row(row, &mut self.buffer);
+        if copies < 0 && self.table.expires() && !group.contains(&self.bytes, row) {
+            self.counts.expired_retractions += 1;
+            return None;
+        }
+        self.groups_bytes -= group.memory_bytes();
+        let added = group.add(&mut self.bytes, row, copies);
+        self.groups_bytes += group.memory_bytes();
+        Some(added)
+    }
+
+    /// Removes all copies of the row with these bytes from its group.
+    pub(crate) fn remove_row(&mut self, id: u32, row: &[u8]) {
+        let group = &mut self.groups[id as usize];
+        let found = group.around(&self.bytes, row).1.next().copied();
+        if let Some(found) = found.filter(|found| self.bytes.get(found.place) == row) {
+            self.table.mark(&[id]);
+            self.groups_bytes -= group.memory_bytes();
+            group.add(&mut self.bytes, row, -found.copies);
+            self.groups_bytes += group.memory_bytes();
+        }
+    }
+
+    /// Returns the rows of a group before the row at `place`, nearest first, and the rows from that
+    /// one on. The row need not be in the group.
+    pub(crate) fn around(
+        &self,
+        id: u32,
+        place: Place,
+    ) -> (impl Iterator<Item = &RankedRow>, impl Iterator<Item = &RankedRow>) {
+        self.groups[id as usize].around(&self.bytes, self.bytes.get(place))
+    }
+
+    /// Takes away one copy of the last row of a group.
+    pub(crate) fn pop(&mut self, id: u32) {
+        self.table.mark(&[id]);
+        let group = &mut self.groups[id as usize];
+        self.groups_bytes -= group.memory_bytes();
+        group.pop(&mut self.bytes);
+        self.groups_bytes += group.memory_bytes();
+    }
+
+    /// Makes a batch of rows, given the group of each.
+    pub(crate) fn decode(&self, ids: &[u32], places: &[Place]) -> Result<RecordBatch> {
+        work::count(places.len());
+        let rows = places.iter().map(|place| self.bytes.get(*place));
+        self.format.decode(&self.table.keys(ids)?, rows, ids.len())
+    }
+
+    /// Forgets those of these groups that have no rows, and the bytes of rows that are gone. Places mean
+    /// other rows after that.
+    pub(crate) fn tidy(&mut self, ids: impl Iterator<Item = u32>) {
+        for id in ids {
+            if self.groups[id as usize].is_empty() {
+                self.table.free(id);
+            }
+        }
+        if self.bytes.has_gaps() {
+            self.bytes = self.bytes.closed(self.groups.iter_mut());
+        }
+    }
+
+    /// Returns when to look for old groups.
+    pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
+        self.table.next_sweep()
+    }
+
+    /// Drops groups that were not used for long, where it is time to look for them.
+    pub(crate) fn sweep(&mut self, now: TimestampMs) {
+        let old = self.table.expired(now);
+        self.remove(old);
+    }
+
+    /// Returns the keys of groups.
+    pub(crate) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.table.keys(ids)
+    }
+
+    /// Drops groups with their rows.
+    pub(crate) fn remove(&mut self, old: Vec<u32>) {
+        for id in &old {
+            let group = std::mem::take(&mut self.groups[*id as usize]);
+            self.bytes.forget(&group);
+            self.groups_bytes -= group.memory_bytes();
+        }
+        self.tidy(old.into_iter());
+    }
+
+    /// Takes a snapshot that has no rows.
+    pub(crate) fn write_nothing(&mut self, writer: &mut StateWriter) -> Result<()> {
+        self.table.save_nothing(writer)
+    }
+
+    /// Writes the rows of groups that have changed, with their copies.
+    pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
+        let (mut ids, mut places, mut copies) = (Vec::new(), Vec::new(), Vec::new());
+        let live = self.table.take_changes(writer)?;
+        // Without keys there is a group before the first row.
+        let live = live.into_iter().filter(|id| (*id as usize) < self.groups.len());
+        for id in live {
+            self.groups[id as usize].visit(|row| {
+                ids.push(id);
+                places.push(row.place);
+                copies.push(row.copies);
+                true
+            });
+            if ids.len() >= TARGET_BATCH_ROWS {
+                self.write_some(&ids, &places, std::mem::take(&mut copies), writer)?;
+                ids.clear();
+                places.clear();
+            }
+        }
+        if ids.is_empty() { Ok(()) } else { self.write_some(&ids, &places, copies, writer) }
+    }
+
+    fn write_some(
+        &self,
+        ids: &[u32],
+        places: &[Place],
+        copies: Vec<i32>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
+        let rows =
+            with_column(self.decode(ids, places)?, COPIES, Arc::new(Int32Array::from(copies)))?;
+        self.table.save(ids, rows, self.table.key_groups(ids, self.key_group_count), writer)
+    }
+
+    /// Takes rows back; returns the groups that have some.
+    pub(crate) fn restore(&mut self, state: &StateReader) -> Result<Vec<u32>> {
+        let misfit = |reason: String| Error::Restore { what: "ordered rows".to_owned(), reason };
+        let mut groups = Vec::new();
+        for (times, rows) in self.table.saved(state)? {
+            let columns = self.schema.fields().len();
+            let copies = rows.columns().get(columns);
+            let Some(copies) = copies.and_then(|copies| copies.as_primitive_opt::<Int32Type>())
+            else {
+                return Err(misfit(format!("{} columns", rows.num_columns())));
+            };
+            let own = rows.columns()[..columns].to_vec();
+            let own = record_batch(self.schema.clone(), own, rows.num_rows())
+                .map_err(|error| misfit(error.to_string()))?;
+            let ids = self.intern(&own)?;
+            self.format.encode(&own)?;
+            self.table.restore_times(&ids, times.as_ref());
+            for (row, id) in ids.iter().enumerate() {
+                self.add(*id, row, copies.value(row));
+            }
+            groups.extend(ids);
+        }
+        groups.sort_unstable();
+        groups.dedup();
+        Ok(groups)
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes()
+            + self.groups.memory_bytes()
+            + self.groups_bytes
+            + self.bytes.memory_bytes()
+    }
+}

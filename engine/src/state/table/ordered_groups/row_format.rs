@@ -1,0 +1,187 @@
+//! Rows as bytes that compare as the rows are ordered.
+
+use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use arrow::compute::SortOptions;
+use arrow::datatypes::{DataType, SchemaRef};
+use arrow::row::{RowConverter, Rows, SortField};
+
+use crate::batch::columns::conform;
+use crate::batch::record_batch;
+use crate::{Error, Result};
+
+/// Encodes the rows of a group: first what they are ordered by, then their other columns. Keys are not
+/// in it, since all rows of a group have the same.
+pub(super) struct RowFormat {
+    schema: SchemaRef,
+    /// Where each column is, in the order of the schema.
+    sources: Vec<Source>,
+    /// The columns that are encoded, in their order.
+    encoded: Vec<usize>,
+    converter: RowConverter,
+    rows: Rows,
+    order: OrderFormat,
+    /// Whether it counts who is alike in what rows are ordered by. How many bytes that takes stands behind
+    /// each row then.
+    has_peers: bool,
+}
+
+/// What rows are ordered by, as bytes with which their own begin.
+struct OrderFormat {
+    columns: Vec<usize>,
+    converter: RowConverter,
+    rows: Rows,
+}
+
+/// Bytes of a length.
+type Length = [u8; 4];
+
+#[derive(Debug, Clone, Copy)]
+enum Source {
+    /// A key of the group.
+    Key(usize),
+    /// Within the row's bytes.
+    Row(usize),
+}
+
+impl RowFormat {
+    /// Prepares for rows of a schema.
+    ///
+    /// # Errors
+    /// `Invalid` where a column's type has no order.
+    pub(super) fn new(order: &super::Order<'_>, schema: &SchemaRef) -> Result<Self> {
+        let field = |column: usize, options| {
+            SortField::new_with_options(schema.field(column).data_type().clone(), options)
+        };
+        let mut encoded = Vec::new();
+        let mut fields = Vec::new();
+        for key in order.by {
+            if !encoded.contains(&key.column) {
+                encoded.push(key.column);
+                let options =
+                    SortOptions { descending: key.descending, nulls_first: key.nulls_first };
+                fields.push(field(key.column, options));
+            }
+        }
+        let ordered = fields.clone();
+        let order_columns = encoded.clone();
+        let mut sources = Vec::new();
+        for column in 0..schema.fields().len() {
+            let key = order.keys.iter().position(|key| *key == column);
+            let key = key.filter(|_| is_kept_by_groups(schema.field(column).data_type()));
+            sources.push(match (encoded.iter().position(|known| *known == column), key) {
+                (Some(place), _) => Source::Row(place),
+                (None, Some(key)) => Source::Key(key),
+                (None, None) => {
+                    encoded.push(column);
+                    fields.push(field(column, SortOptions::default()));
+                    Source::Row(encoded.len() - 1)
+                }
+            });
+        }
+        if fields.is_empty() {
+            // Arrow counts rows by their first column.
+            fields.push(SortField::new(DataType::Boolean));
+        }
+        let converter = |fields| {
+            RowConverter::new(fields)
+                .map_err(|error| Error::Invalid(format!("order rows by these columns: {error}")))
+        };
+        let whole = converter(fields)?;
+        let has_peers = order.has_peers;
+        let converter = converter(ordered)?;
+        let rows = converter.empty_rows(0, 0);
+        let order = OrderFormat { columns: order_columns, converter, rows };
+        let rows = whole.empty_rows(0, 0);
+        let schema = schema.clone();
+        Ok(Self { schema, sources, encoded, converter: whole, rows, order, has_peers })
+    }
+
+    /// Encodes what the rows of a batch are ordered by, for [`order`](Self::order). Returns whether that
+    /// is anything.
+    pub(super) fn encode_order(&mut self, batch: &RecordBatch) -> Result<bool> {
+        let OrderFormat { columns, converter, rows } = &mut self.order;
+        if columns.is_empty() {
+            return Ok(false);
+        }
+        let columns: Vec<ArrayRef> =
+            columns.iter().map(|column| batch.column(*column).clone()).collect();
+        rows.clear();
+        converter.append(rows, &columns).map_err(failed)?;
+        Ok(true)
+    }
+
+    /// Returns what a row of the batch is ordered by.
+    #[inline]
+    pub(super) fn order(&self, row: usize) -> &[u8] {
+        self.order.rows.row(row).data()
+    }
+
+    /// Encodes the rows of a batch, for [`row`](Self::row).
+    pub(super) fn encode(&mut self, batch: &RecordBatch) -> Result<()> {
+        let mut columns: Vec<ArrayRef> =
+            self.encoded.iter().map(|column| batch.column(*column).clone()).collect();
+        if columns.is_empty() {
+            columns.push(new_null_array(&DataType::Boolean, batch.num_rows()));
+        }
+        self.rows.clear();
+        self.converter.append(&mut self.rows, &columns).map_err(failed)?;
+        if self.has_peers {
+            self.encode_order(batch)?;
+        }
+        Ok(())
+    }
+
+    /// Returns a row of the batch, for which `buffer` may be used.
+    #[inline]
+    pub(super) fn row<'a>(&'a self, row: usize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        if !self.has_peers {
+            return self.rows.row(row).data();
+        }
+        let length = if self.order.columns.is_empty() { 0 } else { self.order(row).len() };
+        buffer.clear();
+        buffer.extend_from_slice(self.rows.row(row).as_ref());
+        buffer.extend_from_slice(&(length as u32).to_le_bytes());
+        buffer
+    }
+
+    /// Returns the bytes that rows have in common that are alike in what they are ordered by, where
+    /// that counts.
+    pub(super) fn order_of<'a>(&self, row: &'a [u8]) -> &'a [u8] {
+        match row.split_last_chunk::<{ size_of::<Length>() }>() {
+            Some((row, length)) if self.has_peers => &row[..u32::from_le_bytes(*length) as usize],
+            _ => row,
+        }
+    }
+
+    /// Makes a batch of encoded rows, given the keys of their groups.
+    pub(super) fn decode<'a>(
+        &self,
+        keys: &[ArrayRef],
+        rows: impl Iterator<Item = &'a [u8]>,
+        count: usize,
+    ) -> Result<RecordBatch> {
+        let parser = self.converter.parser();
+        let behind = if self.has_peers { size_of::<Length>() } else { 0 };
+        let rows = rows.map(|row| parser.parse(&row[..row.len() - behind]));
+        let rows = self.converter.convert_rows(rows);
+        let rows = rows.map_err(failed)?;
+        let columns = self.sources.iter().zip(self.schema.fields()).map(|(source, field)| {
+            let column = match *source {
+                Source::Key(key) => &keys[key],
+                Source::Row(place) => &rows[place],
+            };
+            conform(column.clone(), field)
+        });
+        let columns = columns.collect::<Result<_>>()?;
+        record_batch(self.schema.clone(), columns, count).map_err(failed)
+    }
+}
+
+/// Tells whether groups give back a key as it was: they do not tell zeros by their sign.
+fn is_kept_by_groups(data_type: &DataType) -> bool {
+    !data_type.is_nested() && !data_type.is_floating()
+}
+
+fn failed(error: arrow::error::ArrowError) -> Error {
+    Error::compute("order rows", error)
+}

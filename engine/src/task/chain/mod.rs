@@ -1,0 +1,276 @@
+//! The operators of one task, run one after the other without queues between them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Meter;
+use crate::batch::Batch;
+use crate::function;
+use crate::graph::OperatorNode;
+use crate::memory::{Holding, MemoryBudget};
+use crate::migration::Upgrader;
+use crate::operator::{self, Operator, OperatorContext, Output};
+use crate::state::{Counts, StateReader, StateTable, StateWriter, TaskSnapshot};
+use crate::time::{TimestampMs, Watermark};
+use crate::{OperatorId, Result};
+
+/// A chain of operators; only the first may have several input ports.
+#[derive(Default)]
+pub(crate) struct Chain {
+    links: Vec<Link>,
+    follows_clock: bool,
+    subtask: usize,
+    /// The processing time of the step that is under way.
+    now: TimestampMs,
+    /// What is left of it, and the operator that is told next.
+    rest: Option<(Step, usize)>,
+}
+
+/// What the operators are told. Each learns of it once the one before has said its last word on it.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// Rows have come at a port.
+    Rows(usize, Batch),
+    Watermark(Watermark),
+    /// Timers of processing time may be due. Behind one that raises the watermark they stay so, for the next step.
+    Timers,
+    /// What has been gathered is wanted.
+    Flush,
+    /// A port of the first operator has ended.
+    PortEnded(usize),
+    /// All have: so does the input of the others.
+    Ended,
+}
+
+/// What comes of a step.
+#[derive(Debug)]
+pub(crate) enum Emitted {
+    Rows(Batch),
+    /// It is above those before.
+    Watermark(Watermark),
+    /// An operator has much to do; the task may see to other things before it goes on.
+    Pause,
+}
+
+/// A set of input ports.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Ports(pub(crate) u8);
+
+impl Ports {
+    /// No operator has more ports than this.
+    const LIMIT: usize = 2;
+
+    pub(crate) fn contains(self, port: usize) -> bool {
+        self.0 & (1 << port) != 0
+    }
+}
+
+struct Link {
+    id: OperatorId,
+    name: &'static str,
+    operator: Box<dyn Operator>,
+    output: Output,
+    /// The watermark of the output.
+    watermark: Watermark,
+    meter: Arc<Meter>,
+}
+
+impl Chain {
+    /// Builds the operators and gives each its state back.
+    pub(crate) fn build(
+        nodes: &[OperatorNode],
+        context: &OperatorContext,
+        state: &mut BTreeMap<OperatorId, Vec<StateTable>>,
+        memory: &Arc<MemoryBudget>,
+    ) -> Result<Self> {
+        let mut links = Vec::with_capacity(nodes.len());
+        for node in nodes {
+            let mut operator = operator::build(node, context)?;
+            if let Some(tables) = state.remove(&node.id) {
+                let state = StateReader::new(tables, context.key_groups.clone());
+                operator
+                    .restore(&state.upgraded_by(Upgrader::new(node, context.key_group_count)))?;
+            }
+            let name = node.spec.facts().name;
+            let output = Output::of(name, Arc::clone(memory));
+            links.push(Link {
+                id: node.id,
+                name,
+                operator,
+                output,
+                watermark: Watermark::MIN,
+                meter: Arc::default(),
+            });
+        }
+        Ok(Self {
+            links,
+            subtask: context.subtask,
+            now: 0,
+            rest: None,
+            follows_clock: nodes.iter().any(|node| node.spec.facts().follows_clock),
+        })
+    }
+
+    /// Returns what measures each operator.
+    pub(crate) fn meters(&self) -> Vec<Arc<Meter>> {
+        self.links.iter().map(|link| Arc::clone(&link.meter)).collect()
+    }
+
+    /// Returns the input ports whose rows may be pushed now.
+    pub(crate) fn accepted_ports(&self) -> Ports {
+        let Some(first) = self.links.first() else { return Ports(u8::MAX) };
+        let accepted = (0..Ports::LIMIT).filter(|port| first.operator.accepts(*port));
+        Ports(accepted.fold(0, |ports, port| ports | 1 << port))
+    }
+
+    /// Begins a step. The one before has been [pulled](Self::pull) to its end.
+    pub(crate) fn begin(&mut self, step: Step, now: TimestampMs) {
+        debug_assert!(self.rest.is_none() && self.links.iter().all(|link| link.output.is_empty()));
+        let first = usize::from(matches!(step, Step::Ended));
+        (self.rest, self.now) = (Some((step, first)), now);
+    }
+
+    /// Goes on with the step until something comes of it; `None` at its end. The last operator that has
+    /// something to hand on is served first, so that little waits between them.
+    pub(crate) fn pull(&mut self) -> Result<Option<Emitted>> {
+        loop {
+            let emitted = match self.links.iter().rposition(|link| !link.output.is_empty()) {
+                Some(index) => self.hand_on(index)?,
+                None => match self.rest.take() {
+                    Some((step, index)) => self.tell(step, index)?,
+                    None => return Ok(None),
+                },
+            };
+            if emitted.is_some() {
+                return Ok(emitted);
+            }
+        }
+    }
+
+    /// Does all of a step and returns its rows.
+    pub(crate) fn run(&mut self, step: Step, now: TimestampMs) -> Result<Vec<Batch>> {
+        self.begin(step, now);
+        let mut rows = Vec::new();
+        while let Some(emitted) = self.pull()? {
+            if let Emitted::Rows(batch) = emitted {
+                rows.push(batch);
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Hands one batch of an operator to the next one, or resumes it where it has none.
+    fn hand_on(&mut self, index: usize) -> Result<Option<Emitted>> {
+        let Link { operator, output, meter, .. } = &mut self.links[index];
+        let Some(batch) = output.drain().next() else {
+            output.take_pause();
+            meter.time(|| function::at(self.now, || operator.resume(output)))?;
+            return Ok(Some(Emitted::Pause));
+        };
+        meter.output.count(&batch);
+        self.tell(Step::Rows(0, batch), index + 1)
+    }
+
+    /// Tells an operator of a step; behind the last one it comes out.
+    fn tell(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
+        let Some(link) = self.links.get_mut(index) else {
+            return Ok(match step {
+                Step::Rows(_, batch) => Some(Emitted::Rows(batch)),
+                Step::Watermark(risen) => Some(Emitted::Watermark(risen)),
+                Step::Timers | Step::Flush | Step::PortEnded(_) | Step::Ended => None,
+            });
+        };
+        if let Some(next) = function::at(self.now, || link.tell(step, self.now))? {
+            self.rest = Some((next, index + 1));
+        }
+        Ok(None)
+    }
+
+    /// Tells whether the watermark that comes out follows from the clock: it rises also where the
+    /// input is idle.
+    pub(crate) fn follows_clock(&self) -> bool {
+        self.follows_clock
+    }
+
+    /// Returns the processing time at which a timer is due next.
+    pub(crate) fn next_timer(&self) -> Option<TimestampMs> {
+        self.links.iter().filter_map(|link| link.operator.next_timer()).min()
+    }
+
+    /// Tells whether no further row makes a difference to what comes out.
+    pub(crate) fn is_satisfied(&self) -> bool {
+        self.links.iter().any(|link| link.operator.is_satisfied())
+    }
+
+    /// Collects the state of all operators.
+    pub(crate) fn snapshot(&mut self, memory: &Arc<MemoryBudget>) -> Result<TaskSnapshot> {
+        let mut snapshot = TaskSnapshot::default();
+        for link in &mut self.links {
+            let mut writer = StateWriter::new(self.subtask, Some(memory.hold(link.name, 0)?));
+            snapshot.held_bytes += link.operator.memory_bytes();
+            link.meter.time(|| link.operator.snapshot(&mut writer))?;
+            let (tables, hold) = writer.finish();
+            if !tables.is_empty() {
+                snapshot.operators.insert(link.id, tables);
+                snapshot.holds.extend(hold.map(Arc::new));
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// Returns what each operator holds, and has its meter show that.
+    pub(crate) fn memory(&self) -> impl Iterator<Item = Holding> {
+        self.links.iter().map(|link| {
+            let bytes = link.operator.memory_bytes();
+            link.meter.state_bytes.store(bytes as u64, Relaxed);
+            (link.name, bytes)
+        })
+    }
+
+    /// Returns what the operators have dropped or found odd.
+    pub(crate) fn counts(&self) -> Counts {
+        let mut counts = Counts::default();
+        self.links.iter().for_each(|link| counts += link.operator.counts());
+        counts
+    }
+}
+
+impl Link {
+    /// Tells the operator of a step, and returns what the next one is told after the rows that come of it.
+    fn tell(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
+        let Self { operator, output, meter, .. } = self;
+        match step {
+            Step::Rows(port, batch) => {
+                meter.input.count(&batch);
+                meter.time(|| operator.process(port, batch, now, output))?;
+                meter.late_rows.store(operator.counts().late_rows, Relaxed);
+                Ok(None)
+            }
+
+            Step::Watermark(watermark) => {
+                let passed = meter.time(|| operator.watermark(watermark, output))?;
+                Ok(self.rise(Some(passed)).map(Step::Watermark))
+            }
+            Step::Timers if operator.next_timer().is_some_and(|due| due <= now) => {
+                let reached = meter.time(|| operator.processing_time(now, output))?;
+                Ok(self.rise(reached).map(Step::Watermark).or(Some(Step::Timers)))
+            }
+            Step::Timers => Ok(Some(Step::Timers)),
+            Step::Flush => meter.time(|| operator.flush(output)).map(|()| Some(Step::Flush)),
+            Step::PortEnded(port) => meter.time(|| operator.end(port, output)).map(|()| None),
+            Step::Ended => meter.time(|| operator.end(0, output)).map(|()| Some(Step::Ended)),
+        }
+    }
+
+    /// Returns a watermark of the output where it is above those before.
+    fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
+        let risen = to.filter(|watermark| *watermark > self.watermark)?;
+        self.watermark = risen;
+        self.meter.watermark_ms.store(risen.0, Relaxed);
+        Some(risen)
+    }
+}
+
+#[cfg(test)]
+mod tests;

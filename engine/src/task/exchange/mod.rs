@@ -1,0 +1,6 @@
+//! The exchange between subtasks: channels, the input gate and the partitioning writer.
+
+pub(super) mod channel;
+pub(super) mod gate;
+pub(super) mod wire;
+pub(super) mod writer;

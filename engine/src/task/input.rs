@@ -1,0 +1,83 @@
+//! Where a task's rows come from: other tasks, or a table.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use super::chain::{Chain, Ports};
+use super::exchange::gate::{Event, Gate};
+use super::source::{SourceDriver, SourceEvent};
+use super::{Meter, Task};
+use crate::batch_query::source_of;
+use crate::graph::Stage;
+use crate::memory::Holding;
+use crate::operator::OperatorContext;
+use crate::{Epoch, Result};
+
+/// What a source is told to do.
+pub(super) enum Order {
+    /// Send this barrier.
+    Barrier(Epoch),
+    /// End where it is.
+    End,
+}
+
+pub(super) enum Happening {
+    Order(Order),
+    Input(Event),
+    InputEnded,
+    Source(SourceEvent),
+    /// A deadline has come.
+    Tick,
+}
+
+pub(super) enum Inlet {
+    Gate(Gate),
+    Source(Box<SourceDriver>),
+}
+
+impl Inlet {
+    /// Returns the bytes that wait to be read, and what they are called.
+    pub(super) fn memory(&self) -> Holding {
+        match self {
+            Self::Gate(gate) => ("Exchange", gate.queued_bytes()),
+            Self::Source(source) => ("Source", source.memory_bytes()),
+        }
+    }
+
+    pub(super) fn is_source(&self) -> bool {
+        matches!(self, Self::Source(..))
+    }
+
+    /// Returns the next event. Dropping the future before it is done loses nothing.
+    pub(super) async fn next(&mut self, ports: Ports, meter: &Meter) -> Result<Happening> {
+        match self {
+            Self::Gate(gate) => {
+                let event = poll_fn(|context| gate.poll_next(context, ports)).await?;
+                Ok(match event {
+                    Event::Ended => Happening::InputEnded,
+                    event => Happening::Input(event),
+                })
+            }
+            Self::Source(source) => meter.time_polls(source.next()).await.map(Happening::Source),
+        }
+    }
+}
+
+pub(super) fn open_inlet(
+    task: &mut Task,
+    stage: &Stage,
+    context: &OperatorContext,
+) -> Result<Inlet> {
+    let clock = Arc::clone(&task.connectors.clock);
+    let Some(spec) = &stage.source else {
+        return Ok(Inlet::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)));
+    };
+    let source = source_of(spec, &task.connectors, &task.memory)?;
+    let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
+    let splits = std::mem::take(&mut task.splits);
+    let idle_timeout = task.graph.settings.idle_timeout;
+    let driver = SourceDriver::new(source, clock, splits, prepare, spec, idle_timeout)
+        .staying_open(task.graph.stays_open(stage.id))
+        .reporting_to(Arc::clone(&task.metrics));
+    Ok(Inlet::Source(Box::new(driver)))
+}

@@ -1,0 +1,435 @@
+//! The loop of one task.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use super::chain::{Chain, Emitted, Step};
+use super::exchange::gate::Event;
+use super::exchange::writer::FlushWhen;
+use super::input::{Happening, Inlet, Order, open_inlet};
+use super::output::Outlet;
+use super::source::SourceEvent;
+use super::{Activity, Task, TaskCommand, TaskEvent, TaskMetrics};
+use crate::batch::Batch;
+use crate::hash::key_groups_of;
+use crate::memory::{Holding, MemoryBudget};
+use crate::operator::AT_ONCE;
+use crate::operator::OperatorContext;
+use crate::state::TaskSnapshot;
+use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
+use crate::{Epoch, Error, Result};
+
+/// Under load gathered changes are held back this many buffer timeouts, so that a key that
+/// changes often is emitted seldom; a task whose input pauses emits after one.
+const BUSY_TIMEOUTS: u32 = 10;
+/// Events between two looks at the memory that operators hold, and what their rows may take.
+const EVENTS_PER_ACCOUNT: u32 = 16;
+const BYTES_PER_ACCOUNT: usize = 4 << 20;
+/// Events after which a task lets others run.
+const EVENTS_PER_YIELD: u32 = 8;
+
+/// Runs a task to its end and reports on `events`; the last one is `Finished` or `Failed`.
+///
+/// The future never blocks its thread for longer than a batch takes. Dropping it stops the task
+/// without a report.
+pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
+    let (order_sender, orders) = mpsc::unbounded_channel();
+    let mut commands = std::mem::replace(&mut task.commands, mpsc::unbounded_channel().1);
+    let cancelled = async move {
+        loop {
+            let order = match commands.recv().await {
+                Some(TaskCommand::Checkpoint(epoch)) => Order::Barrier(epoch),
+                Some(TaskCommand::End) => Order::End,
+                Some(TaskCommand::Cancel) | None => break,
+            };
+            // The task has ended where an order has no receiver: it has reported so.
+            let _ = order_sender.send(order);
+        }
+    };
+    let metrics = Arc::clone(&task.metrics);
+    let result = tokio::select! {
+        result = metrics.times.run(Box::pin(run_to_end(task, orders, &events))) => result,
+        () = cancelled => Err(Error::Cancelled),
+    };
+    // Without a receiver nobody wants to know.
+    let _ = match result {
+        Ok(finished) => events.send(finished),
+        Err(error) => events.send(TaskEvent::Failed(error)),
+    };
+}
+
+async fn run_to_end(
+    task: Task,
+    mut orders: Orders,
+    events: &mpsc::UnboundedSender<TaskEvent>,
+) -> Result<TaskEvent> {
+    let mut running = Running::start(task).await?;
+    running.resume().await?;
+    let mut is_satisfied = false;
+    loop {
+        if !is_satisfied && running.chain.is_satisfied() {
+            is_satisfied = true;
+            let _ = events.send(TaskEvent::Satisfied);
+        }
+        let happening = running.wait(&mut orders).await?;
+        match happening {
+            Happening::Order(Order::End) => return running.finish().await,
+            Happening::Order(Order::Barrier(epoch)) => {
+                let snapshot = running.barrier(epoch).await?;
+                // Without a receiver the worker is gone, and commands end as well.
+                let _ = events.send(snapshot);
+            }
+            Happening::Input(event) => {
+                if let Some(snapshot) = running.input(event).await? {
+                    let _ = events.send(snapshot);
+                }
+            }
+            Happening::Source(SourceEvent::Ended) => return running.finish().await,
+            Happening::Source(event) => running.source_event(event).await?,
+            Happening::InputEnded => return running.finish().await,
+            Happening::Tick => running.tick().await?,
+        }
+        running.breathe().await?;
+    }
+}
+
+type Orders = mpsc::UnboundedReceiver<Order>;
+
+/// The time of day, which operators go by, and that of waiting.
+#[derive(Debug, Clone, Copy)]
+struct Now {
+    wall_ms: TimestampMs,
+    instant: Instant,
+}
+
+struct Running {
+    inlet: Inlet,
+    chain: Chain,
+    outlet: Outlet,
+    clock: ClockRef,
+    memory: Arc<MemoryBudget>,
+    metrics: Arc<TaskMetrics>,
+    buffer_timeout: Duration,
+
+    /// Since when operators may hold gathered changes, which rows, watermarks and timers bring, and
+    /// when the last rows came.
+    dirty_since: Option<Instant>,
+    last_rows_at: Instant,
+    watermark: Watermark,
+    last_epoch: Epoch,
+    /// The last barrier of which it was said that sources send it.
+    announced: Epoch,
+    held: Vec<Holding>,
+    /// What rows took that have come since the last look at memory.
+    unaccounted_bytes: usize,
+    events: u32,
+}
+
+impl Running {
+    async fn start(mut task: Task) -> Result<Self> {
+        let graph = Arc::clone(&task.graph);
+        let stage = graph.stage(task.id.stage);
+        let count = graph.settings.key_groups;
+        let context = OperatorContext {
+            subtask: task.id.subtask,
+            parallelism: stage.parallelism,
+            key_groups: key_groups_of(task.id.subtask, stage.parallelism, count),
+            key_group_count: count,
+            state_ttl: graph.settings.state_ttl,
+        };
+        let clock = Arc::clone(&task.connectors.clock);
+        let chain = Chain::build(&stage.chain, &context, &mut task.state, &task.memory)?;
+        task.metrics.chain.get_or_init(|| chain.meters());
+        let inlet = open_inlet(&mut task, stage, &context)?;
+        let outlet = Outlet::open(&mut task, stage).await?;
+        Ok(Self {
+            inlet,
+            chain,
+            outlet,
+            last_rows_at: clock.instant(),
+            clock,
+            memory: task.memory,
+            metrics: task.metrics,
+            buffer_timeout: graph.settings.buffer_timeout,
+
+            dirty_since: None,
+            watermark: Watermark::MIN,
+            last_epoch: Epoch::default(),
+            announced: Epoch::default(),
+            held: Vec::new(),
+            unaccounted_bytes: 0,
+            events: 0,
+        })
+    }
+
+    /// Tells the others, after a restore, how far event time was: before the first row.
+    async fn resume(&mut self) -> Result<()> {
+        let Inlet::Source(source) = &mut self.inlet else { return Ok(()) };
+        match source.risen_watermark() {
+            Some(watermark) => self.rise(watermark, self.now()).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Waits for what happens next. Before it waits for real, receivers that have nothing to do
+    /// get what has been gathered for them, and the counts are those of all that has come.
+    async fn wait(&mut self, orders: &mut Orders) -> Result<Happening> {
+        if let Some(happening) = self.poll_once(orders).await? {
+            return Ok(happening);
+        }
+        self.outlet.flush(FlushWhen::Drained).await?;
+        self.count();
+        let deadline = self.next_deadline();
+        let sleep = self.metrics.times.wait(Activity::Idle, sleep_until(&self.clock, deadline));
+        let ports = self.chain.accepted_ports();
+        tokio::select! {
+            biased;
+            Some(order) = orders.recv(), if self.inlet.is_source() => Ok(Happening::Order(order)),
+            happening = self.inlet.next(ports, &self.metrics.inlet) => happening,
+            () = sleep => Ok(Happening::Tick),
+        }
+    }
+
+    /// Returns what has already happened.
+    async fn poll_once(&mut self, orders: &mut Orders) -> Result<Option<Happening>> {
+        let is_due = self.next_deadline().is_some_and(|deadline| deadline <= self.clock.instant());
+        let overtakes = self.expects_barrier(orders) && self.chain.next_timer() == Some(AT_ONCE);
+        if is_due && !overtakes {
+            return Ok(Some(Happening::Tick));
+        }
+        let ports = self.chain.accepted_ports();
+        tokio::select! {
+            biased;
+            Some(order) = orders.recv(), if self.inlet.is_source() => {
+                Ok(Some(Happening::Order(order)))
+            }
+            happening = self.inlet.next(ports, &self.metrics.inlet) => happening.map(Some),
+            () = std::future::ready(()) => Ok(is_due.then_some(Happening::Tick)),
+        }
+    }
+
+    /// Tells whether a barrier is on its way through the inputs.
+    fn expects_barrier(&mut self, orders: &mut Orders) -> bool {
+        while !self.inlet.is_source()
+            && let Ok(Order::Barrier(epoch)) = orders.try_recv()
+        {
+            self.announced = epoch;
+        }
+        self.announced > self.last_epoch
+    }
+
+    fn now(&self) -> Now {
+        Now { wall_ms: self.clock.now_ms(), instant: self.clock.instant() }
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        let flush = self.dirty_since.map(|since| {
+            let busy = since + BUSY_TIMEOUTS * self.buffer_timeout;
+            busy.min(self.last_rows_at + self.buffer_timeout)
+        });
+        let send = self.outlet.waiting_since().map(|since| since + self.buffer_timeout);
+        let timer = self.chain.next_timer().map(|time| self.clock.instant_at(time.max(0)));
+        [timer, flush, send].into_iter().flatten().min()
+    }
+
+    async fn tick(&mut self) -> Result<()> {
+        let now = self.now();
+        if self.chain.next_timer().is_some_and(|timer| timer <= now.wall_ms) {
+            self.dirty_since.get_or_insert(now.instant);
+        }
+        self.step(Step::Timers, now).await?;
+        let quiet = now.instant.since(self.last_rows_at) >= self.buffer_timeout;
+        let busy = |since| now.instant.since(since) >= BUSY_TIMEOUTS * self.buffer_timeout;
+        if self.dirty_since.is_some_and(|since| quiet || busy(since)) {
+            self.dirty_since = None;
+            self.step(Step::Flush, now).await?;
+            if quiet {
+                self.outlet.show().await?;
+            }
+        }
+        self.outlet.flush(FlushWhen::WaitingSince(now.instant - self.buffer_timeout)).await
+    }
+
+    /// Says that nothing comes for now, after what has been gathered. A watermark that follows
+    /// from the clock comes all the same, and windows that have rows hold it back until they fire.
+    async fn idle(&mut self, now: Now) -> Result<()> {
+        while self.chain.next_timer() == Some(AT_ONCE) {
+            self.step(Step::Timers, now).await?;
+        }
+        self.step(Step::Flush, now).await?;
+        if self.chain.follows_clock() { Ok(()) } else { self.outlet.idle().await }
+    }
+
+    async fn source_event(&mut self, event: SourceEvent) -> Result<()> {
+        match event {
+            SourceEvent::Rows(batch, watermark) => {
+                self.push(0, batch).await?;
+                if let Some(watermark) = watermark {
+                    self.rise(watermark, self.now()).await?;
+                }
+                // A source is never out of work, so its receivers are looked after here.
+                self.outlet.flush(FlushWhen::Drained).await
+            }
+            SourceEvent::NoRows { watermark, idle } => {
+                let now = self.now();
+                if let Some(watermark) = watermark {
+                    self.rise(watermark, now).await?;
+                }
+                if idle {
+                    self.idle(now).await?;
+                }
+                // Rows that are all filtered out keep a source as busy as others.
+                self.outlet.flush(FlushWhen::Drained).await
+            }
+            SourceEvent::Ended => Ok(()),
+        }
+    }
+
+    /// Takes an event of the gate; returns a snapshot where it was the barrier.
+    async fn input(&mut self, event: Event) -> Result<Option<TaskEvent>> {
+        let now = self.now();
+        match event {
+            Event::Batch(port, batch) => self.push(port, batch).await?,
+            Event::Watermark(watermark) => self.rise(watermark, now).await?,
+            Event::Idle => self.idle(now).await?,
+            Event::Barrier(epoch) => return self.barrier(epoch).await.map(Some),
+            Event::PortEnded(port) => {
+                self.dirty_since.get_or_insert(now.instant);
+                self.step(Step::PortEnded(port), now).await?;
+            }
+            Event::Ended => {}
+        }
+        Ok(None)
+    }
+
+    async fn push(&mut self, port: usize, batch: Batch) -> Result<()> {
+        let now = self.now();
+        self.metrics.inlet.output.count(&batch);
+        self.unaccounted_bytes += batch.memory_bytes();
+        self.last_rows_at = now.instant;
+        self.dirty_since.get_or_insert(now.instant);
+        self.step(Step::Rows(port, batch), now).await
+    }
+
+    async fn rise(&mut self, watermark: Watermark, now: Now) -> Result<()> {
+        self.watermark = watermark;
+        self.metrics.inlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
+        // A window that fires may hand its rows to an operator that gathers changes.
+        self.dirty_since.get_or_insert(now.instant);
+        self.step(Step::Watermark(watermark), now).await
+    }
+
+    /// Drives something through the chain, and hands on what comes of it as it comes.
+    async fn step(&mut self, step: Step, now: Now) -> Result<()> {
+        self.chain.begin(step, now.wall_ms);
+        while let Some(emitted) = self.chain.pull()? {
+            let meter = &self.metrics.outlet;
+            match emitted {
+                Emitted::Rows(batch) => {
+                    meter.input.count(&batch);
+                    meter.time_polls(self.outlet.write(batch, now.instant)).await?;
+                }
+                Emitted::Watermark(watermark) => {
+                    meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
+                    self.outlet.watermark(watermark, now.instant).await?;
+                }
+                Emitted::Pause => self.breathe().await?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn barrier(&mut self, epoch: Epoch) -> Result<TaskEvent> {
+        let now = self.now();
+        self.last_epoch = epoch;
+        self.dirty_since = None;
+        self.step(Step::Flush, now).await?;
+        let flushed = self.clock.instant();
+        let mut snapshot = self.snapshot(epoch)?;
+        let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
+        tracing::debug!(epoch = epoch.0, elapsed_ms, "state handed over");
+        if let Inlet::Gate(gate) = &self.inlet {
+            snapshot.alignment = gate.alignment();
+        }
+        let committables = self.outlet.barrier(epoch).await?;
+        self.account()?;
+        self.count();
+        snapshot.counts = self.metrics.counts();
+        Ok(TaskEvent::Snapshot { epoch, snapshot, committables })
+    }
+
+    /// Drives the end of the input through the chain and makes the last report.
+    async fn finish(&mut self) -> Result<TaskEvent> {
+        let now = self.now();
+        if self.watermark < Watermark::MAX {
+            self.rise(Watermark::MAX, now).await?;
+        }
+        if self.inlet.is_source() {
+            self.step(Step::PortEnded(0), now).await?;
+        }
+        self.step(Step::Ended, now).await?;
+        self.step(Step::Flush, now).await?;
+        let epoch = Epoch(self.last_epoch.0 + 1);
+        let mut snapshot = self.snapshot(epoch)?;
+        let committables = self.outlet.end(epoch).await?;
+        self.count();
+        snapshot.counts = self.metrics.counts();
+        self.memory.change(&std::mem::take(&mut self.held), &[])?;
+        Ok(TaskEvent::Finished { snapshot, committables })
+    }
+
+    fn snapshot(&mut self, epoch: Epoch) -> Result<TaskSnapshot> {
+        let mut snapshot = self.chain.snapshot(&self.memory)?;
+        if let Inlet::Source(source) = &mut self.inlet {
+            snapshot.splits = source.pass(epoch);
+        }
+        Ok(snapshot)
+    }
+
+    /// Lets other tasks run and keeps the books, every few events.
+    async fn breathe(&mut self) -> Result<()> {
+        self.events = self.events.wrapping_add(1);
+        let is_much = self.unaccounted_bytes > BYTES_PER_ACCOUNT;
+        if is_much || self.events.is_multiple_of(EVENTS_PER_ACCOUNT) {
+            self.account()?;
+        }
+        if self.events.is_multiple_of(EVENTS_PER_YIELD) {
+            self.metrics.times.wait(Activity::Busy, tokio::task::yield_now()).await;
+        }
+        Ok(())
+    }
+
+    /// Keeps the books of what operators hold and what waits before and after them.
+    fn account(&mut self) -> Result<()> {
+        self.count();
+        self.unaccounted_bytes = 0;
+        let (inlet, outlet) = (self.inlet.memory(), self.outlet.memory());
+        self.metrics.inlet.state_bytes.store(inlet.1 as u64, Ordering::Relaxed);
+        self.metrics.outlet.state_bytes.store(outlet.1 as u64, Ordering::Relaxed);
+        let mut now = vec![inlet, outlet];
+        now.extend(self.chain.memory());
+        let before = std::mem::replace(&mut self.held, now);
+        self.memory.change(&before, &self.held)
+    }
+
+    fn count(&self) {
+        self.metrics.note(self.chain.counts());
+        if let Inlet::Source(source) = &self.inlet {
+            self.metrics.skipped_rows.store(source.skipped_rows(), Ordering::Relaxed);
+        }
+    }
+}
+
+async fn sleep_until(clock: &ClockRef, deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => clock.sleep_until(deadline).await,
+        None => pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests;

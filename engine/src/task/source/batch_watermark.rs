@@ -1,0 +1,30 @@
+//! The watermark that follows from a batch of rows.
+
+use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
+use arrow::compute::max;
+use arrow::datatypes::{DataType, TimeUnit};
+
+use crate::function::to_coarser;
+use crate::graph::WatermarkSpec;
+use crate::time::TimestampMs;
+use crate::{Error, Result};
+
+/// Returns the greatest value of the watermark's expression over `rows`, less one millisecond.
+pub(crate) fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Result<TimestampMs> {
+    let failed = |error| Error::compute("compute a watermark", error);
+    let values = spec.expr.evaluate(rows).map_err(failed)?;
+    let values = values.into_array(rows.num_rows()).map_err(failed)?;
+    let greatest = if *values.data_type() == DataType::Timestamp(TimeUnit::Millisecond, None) {
+        max_ms(values.as_ref())
+    } else {
+        // Down, also before 1970: a watermark is never beyond the rows that it comes from.
+        let coarser = to_coarser(&values, &DataType::Timestamp(TimeUnit::Millisecond, None))
+            .map_err(|error| Error::compute("compute a watermark", error))?;
+        max_ms(coarser.as_ref())
+    };
+    Ok(greatest.map_or(TimestampMs::MIN, |value| value.saturating_sub(1)))
+}
+
+fn max_ms(values: &dyn Array) -> Option<TimestampMs> {
+    values.as_any().downcast_ref::<TimestampMillisecondArray>().and_then(max)
+}

@@ -1,0 +1,393 @@
+//! Splits that the subtasks of a source share: whoever is free takes the next piece.
+//!
+//! The watermark of each is the least over all pieces that are being read and the splits of which a part
+//! is still to be taken; such a split counts with the highest watermark of what has been read of it.
+//! So no row is late that would not be if one reader read the split from its beginning to its end.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use tokio::sync::watch;
+
+use super::indexed::Indexed;
+use super::shared_split::{Piece, SharedIndex, SharedSplit};
+use crate::batch_query::source_of;
+use crate::connector::{
+    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
+};
+use crate::graph::JobGraph;
+use crate::hash::hash_bytes;
+use crate::memory::MemoryBudget;
+use crate::task::{TaskId, TaskSplits};
+use crate::time::TimestampMs;
+use crate::{Epoch, Error, Result};
+
+/// What the pieces take together that are read at the same time.
+const PIECES_BYTES_MAX: usize = 128 << 20;
+
+/// The splits of a source that its subtasks in this process share.
+#[derive(Debug)]
+pub struct SplitPool {
+    source: Arc<dyn Divisible>,
+    /// Finds splits that are added, where the source has no end.
+    watch: Option<Arc<dyn Watch>>,
+    readers: usize,
+    reading: Reading,
+    /// Says that time may be further, to subtasks that have nothing to read: they have to say so, too.
+    /// None of them is idle, or the rows would be late that it takes next.
+    progress: watch::Sender<()>,
+    state: Mutex<State>,
+}
+
+/// How the splits of a pool are read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reading {
+    /// Side by side, those that are behind in event time first; else one after the other.
+    pub(crate) by_time: bool,
+    /// Each by one subtask, from its beginning to its end, so that its rows keep their order.
+    pub(crate) in_order: bool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The latest barrier that any subtask has passed while there was something to take.
+    epoch: Epoch,
+    /// Those that have not ended, by their numbers.
+    splits: Indexed<SharedSplit, SharedIndex>,
+    /// The highest watermark of splits that have ended, and the id of that split if it is known.
+    reached: (TimestampMs, Option<Arc<str>>),
+    /// What comes of looking for splits that are added, while that is under way.
+    look: Option<Step>,
+    has_looked: bool,
+    /// What it failed with.
+    failed: Option<Error>,
+}
+
+/// Something that several subtasks wait for. Each of them drives it on, so that none that has no
+/// time for it holds the others up.
+pub(crate) type Step = Shared<BoxFuture<'static, ()>>;
+
+/// Names a piece that is being read: the number of its split, and its own.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PieceKey(usize, usize);
+
+/// A piece that belongs to one subtask from now on.
+pub(crate) struct SharedPiece {
+    pub(crate) key: PieceKey,
+    pub(crate) state: SplitState,
+    pub(crate) reader: Box<dyn SplitReader>,
+}
+
+/// What there is for a subtask that asks for a piece.
+pub(crate) enum Taken {
+    Piece(SharedPiece),
+    /// The piece is still being made. Then somebody may take it.
+    Cut(Step),
+    Nothing,
+}
+
+/// Decides how the subtasks of sources that are in this process read what has been dealt to them:
+/// together where their splits can be cut and nobody sees the order of the rows, and where splits
+/// are added.
+///
+/// # Errors
+/// As [`source_of`].
+pub fn share_splits(
+    graph: &JobGraph,
+    dealt: BTreeMap<TaskId, Vec<SplitState>>,
+    connectors: &ConnectorContext,
+    memory: &Arc<MemoryBudget>,
+) -> Result<BTreeMap<TaskId, TaskSplits>> {
+    let mut by_stage: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (task, splits) in dealt {
+        by_stage.entry(task.stage).or_default().push((task, splits));
+    }
+    let mut shared = BTreeMap::new();
+    for (stage, tasks) in by_stage {
+        let spec = graph.stage(stage).source.as_ref();
+        let source = spec.map(|spec| source_of(spec, connectors, memory)).transpose()?;
+        let in_order = tasks.len() == 1 || graph.shows_order(stage);
+        let source = source.filter(|source| !(in_order && source.bounded()));
+        let Some(source) = source.and_then(Source::divisible) else {
+            let own = tasks.into_iter().map(|(task, splits)| (task, TaskSplits::Own(splits)));
+            shared.extend(own);
+            continue;
+        };
+        let by_time = spec.is_some_and(|spec| spec.watermark.is_some());
+        let (tasks, splits): (Vec<_>, Vec<_>) = tasks.into_iter().unzip();
+        let splits = splits.into_iter().flatten().collect();
+        let reading = Reading { by_time, in_order };
+        let pool = Arc::new(SplitPool::new(source, splits, tasks.len(), reading)?);
+        let shares = tasks.into_iter().enumerate();
+        shared.extend(
+            shares.map(|(reader, task)| (task, TaskSplits::Shared(Arc::clone(&pool), reader))),
+        );
+    }
+    Ok(shared)
+}
+
+impl State {
+    fn end_piece(&mut self, key: PieceKey) -> Option<TimestampMs> {
+        let has_ended = self.splits.update(key.0, |split| {
+            split.open.remove(&key.1);
+            split.open.is_empty() && !split.has_more()
+        })?;
+        let split = has_ended.then(|| self.splits.remove(key.0))??;
+        if split.watermark > self.reached.0 {
+            self.reached = (split.watermark, Some(split.id));
+        }
+        Some(split.watermark)
+    }
+}
+
+impl SplitPool {
+    /// Shares the splits that have not ended among this many readers.
+    ///
+    /// # Errors
+    /// As [`Divisible::watch`].
+    pub(crate) fn new(
+        source: Arc<dyn Divisible>,
+        mut splits: Vec<SplitState>,
+        readers: usize,
+        reading: Reading,
+    ) -> Result<Self> {
+        let reached = splits.iter().map(|split| split.watermark).max();
+        let watch = source.watch(&mut splits)?;
+        let reached = (reached.unwrap_or(TimestampMs::MIN), None);
+        let state = Mutex::new(State { reached, ..State::default() });
+        let pool =
+            Self { source, watch, readers, reading, progress: watch::Sender::new(()), state };
+        for split in splits.into_iter().filter(|split| !split.finished) {
+            pool.add(&mut pool.lock(), split, false);
+        }
+        Ok(pool)
+    }
+
+    fn add(&self, state: &mut State, split: SplitState, is_followed: bool) {
+        let reader = self.reading.in_order.then(|| {
+            let sequence = self.watch.as_ref().map(|watch| watch.sequence(&split.split));
+            let sequence = sequence.as_ref().unwrap_or(&split.split.id);
+            (hash_bytes(sequence.as_bytes()) % self.readers as u64) as usize
+        });
+        state.splits.push(SharedSplit::new(split, is_followed, reader, self.reading.by_time));
+    }
+
+    /// Adds the splits that the watch has found.
+    fn add_found(&self, watch: &dyn Watch, found: Result<Vec<Split>>) {
+        let state = &mut *self.lock();
+        state.look = None;
+        state.has_looked = true;
+        match found {
+            Ok(found) => {
+                watch.add(&found);
+                let found = found.into_iter().map(SplitState::unread);
+                found.for_each(|split| self.add(state, split, watch.follows()));
+            }
+            Err(error) => state.failed = Some(error),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing panics while the lock is held.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns what tells a subtask that time may be further.
+    pub(crate) fn progress(&self) -> watch::Receiver<()> {
+        self.progress.subscribe()
+    }
+
+    /// Returns how many pieces a subtask should read at the same time at most.
+    pub(crate) fn pieces_max(&self) -> usize {
+        self.pieces_max_of(self.lock().splits.len())
+    }
+
+    fn pieces_max_of(&self, splits: usize) -> usize {
+        // All must be read side by side, and each reader has one more to choose from.
+        if self.reading.by_time { splits.div_ceil(self.readers).max(2) } else { 1 }
+    }
+
+    /// Returns the size of pieces where there are so many splits.
+    fn piece_size(&self, splits: usize) -> PieceSize {
+        let bytes_max = PIECES_BYTES_MAX / (self.pieces_max_of(splits) * self.readers);
+        let bytes = *PieceSize::BYTES.start()..=bytes_max.min(*PieceSize::BYTES.end());
+        PieceSize { readers: self.readers, bytes }
+    }
+
+    /// Returns what is done once there may be more to take, `None` where no splits are added.
+    pub(crate) fn look(self: &Arc<Self>) -> Option<Step> {
+        let watch = self.watch.as_ref()?;
+        let look = || {
+            // The pool holds what is returned.
+            let (pool, watch) = (Arc::downgrade(self), Arc::clone(watch));
+            let look = async move {
+                let found = watch.look().await;
+                if let Some(pool) = pool.upgrade() {
+                    pool.add_found(&*watch, found);
+                }
+            };
+            look.boxed().shared()
+        };
+        Some(self.lock().look.get_or_insert_with(look).clone())
+    }
+
+    /// Returns the next piece for a `reader`, a subtask that has passed the barrier of `epoch` and
+    /// reads pieces of `own` watermark and above, where that is further.
+    ///
+    /// The first that passes a barrier saves what nobody has taken. Until the others have passed it
+    /// they take nothing, or it would be saved twice.
+    ///
+    /// # Errors
+    /// What making the piece failed with, or looking for splits.
+    pub(crate) fn take(
+        self: &Arc<Self>,
+        reader: usize,
+        epoch: Epoch,
+        own: Option<TimestampMs>,
+    ) -> Result<Taken> {
+        let state = &mut *self.lock();
+        if let Some(error) = state.failed.take() {
+            return Err(error);
+        }
+        if state.epoch > epoch {
+            return Ok(Taken::Nothing);
+        }
+        let size = self.piece_size(state.splits.len());
+        let reader = self.reading.in_order.then_some(reader);
+        let is_behind = |key: &usize| {
+            state.splits.get(*key).is_some_and(|split| own.is_none_or(|own| split.watermark < own))
+        };
+        let next = state.splits.index().next_for(reader).find(is_behind);
+        let taken =
+            next.and_then(|key| state.splits.update(key, |split| self.take_from(key, split, size)));
+        taken.unwrap_or(Ok(Taken::Nothing))
+    }
+
+    /// Takes the next piece of a split, or begins to make it.
+    fn take_from(
+        self: &Arc<Self>,
+        key: usize,
+        split: &mut SharedSplit,
+        size: PieceSize,
+    ) -> Result<Taken> {
+        let Some(piece) = split.ready.take() else {
+            let cut = split.cut.take().unwrap_or_else(|| self.cut(key, split, size));
+            split.cut = Some(cut.clone());
+            return Ok(Taken::Cut(cut));
+        };
+        let (piece, reader) = piece?;
+        let key = PieceKey(key, split.taken);
+        split.open.insert(split.taken, split.watermark);
+        split.taken += 1;
+        let state = SplitState { split: piece, watermark: split.watermark, finished: false };
+        Ok(Taken::Piece(SharedPiece { key, state, reader }))
+    }
+
+    /// Makes the next piece of a split.
+    fn cut(self: &Arc<Self>, key: usize, split: &mut SharedSplit, size: PieceSize) -> Step {
+        let source = Arc::clone(&self.source);
+        let rest =
+            Split { id: split.id.to_string(), position: split.rest.clone().unwrap_or_default() };
+        let pieces = split.pieces.take();
+        // The pool holds what is returned.
+        let pool = Arc::downgrade(self);
+        let cut = async move {
+            let cut = next_piece(&*source, &rest, size, pieces).await;
+            if let Some(pool) = pool.upgrade() {
+                pool.lock().splits.update(key, |split| split.take_in(cut, pool.watch.as_deref()));
+            }
+        };
+        cut.boxed().shared()
+    }
+
+    /// Learns the watermark of rows that were read of a piece.
+    pub(crate) fn rise(&self, key: PieceKey, watermark: TimestampMs) {
+        self.lock().splits.update(key.0, |split| {
+            split.watermark = split.watermark.max(watermark);
+            if let Some(piece) = split.open.get_mut(&key.1) {
+                *piece = watermark.max(*piece);
+            }
+        });
+        self.tell_progress();
+    }
+
+    fn tell_progress(&self) {
+        if self.watch.is_some() {
+            self.progress.send_replace(());
+        }
+    }
+
+    /// Learns that a piece has been read to its end. Returns its split's watermark if that has
+    /// ended with it.
+    pub(crate) fn end_piece(&self, key: PieceKey) -> Option<TimestampMs> {
+        let ended = self.lock().end_piece(key);
+        self.tell_progress();
+        ended
+    }
+
+    /// Returns the minimum watermark of the unfinished splits, whichever subtask reads them, and the id
+    /// of that split. A subtask that has had nothing to read does not hold the watermark back.
+    pub(crate) fn watermark(&self) -> Option<(TimestampMs, Arc<str>)> {
+        let state = self.lock();
+        let (watermark, key) = *state.splits.index().by_watermark.first()?;
+        Some((watermark, Arc::clone(&state.splits.get(key)?.id)))
+    }
+
+    /// Returns the highest watermark of splits that have ended, where others may be added: without
+    /// one that is being read, time is as far.
+    pub(crate) fn reached(&self) -> Option<(TimestampMs, Option<Arc<str>>)> {
+        self.watch.as_ref().map(|_| self.lock().reached.clone())
+    }
+
+    /// Tells whether all has been taken and nothing is added.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.watch.is_none() && self.lock().splits.index().untaken_splits == 0
+    }
+
+    /// Tells whether all has been read and there will be more: nobody knows when.
+    pub(crate) fn is_idle(&self) -> bool {
+        let state = self.lock();
+        self.watch.is_some() && state.has_looked && state.splits.is_empty()
+    }
+
+    /// Learns that a subtask passes a barrier. Returns what nobody has taken, to the first one.
+    pub(crate) fn pass(&self, epoch: Epoch) -> Vec<SplitState> {
+        let mut state = self.lock();
+        if epoch <= state.epoch {
+            return Vec::new();
+        }
+        let mut untaken: Vec<_> = state.splits.values().flat_map(SharedSplit::states).collect();
+        let unknown = self.watch.iter().flat_map(|watch| watch.splits());
+        let watermark = state.reached.0;
+        untaken.extend(unknown.map(|split| SplitState { split, watermark, finished: false }));
+        if !untaken.is_empty() {
+            state.epoch = epoch;
+        }
+        untaken
+    }
+
+    /// Returns the share of one subtask in the bytes that untaken pieces hold.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.lock().splits.index().ready_bytes / self.readers
+    }
+}
+
+/// Makes the next piece of a split, which begins at `rest` and has been opened where there are
+/// `pieces`.
+async fn next_piece(
+    source: &dyn Divisible,
+    rest: &Split,
+    size: PieceSize,
+    pieces: Option<Box<dyn Pieces>>,
+) -> Result<(Piece, Box<dyn Pieces>)> {
+    let mut pieces = match pieces {
+        Some(pieces) => pieces,
+        None => source.pieces(rest, size).await?,
+    };
+    Ok((pieces.next().await?, pieces))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,164 @@
+//! A split of a source: how far it has been read, and how long it has had nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::indexed::Index;
+use super::pool::{PieceKey, SharedPiece};
+use crate::connector::{SplitReader, SplitState};
+use crate::time::{Instant, TimestampMs};
+
+/// A split with its reader, once it has been opened.
+///
+/// Whether it is idle is judged by its input: only time counts during which its reader was asked
+/// for rows, or had said that there would be none. While the task waits for a full channel, or
+/// reads another split, nobody knows what this one has.
+pub(crate) struct OpenSplit {
+    pub(crate) state: SplitState,
+    /// The split of the pool that it is a piece of.
+    pub(crate) piece_of: Option<PieceKey>,
+    pub(crate) reader: Option<Box<dyn SplitReader>>,
+    pub(crate) rows: u64,
+    pub(crate) skipped_rows: u64,
+    /// What the reader held when it was asked last.
+    pub(crate) reader_bytes: usize,
+    /// The reader has nothing before this time.
+    not_before: Instant,
+    /// Whether that time was still ahead when the clock was last read.
+    is_waiting: bool,
+    /// Whether its reader has ended and it only stays open until that time.
+    is_ending: bool,
+    /// Since when the reader has found nothing, less the time in which it was not asked; `None`
+    /// where it found rows when it was last asked.
+    silent_since: Option<Instant>,
+}
+
+impl OpenSplit {
+    pub(crate) fn new(state: SplitState) -> Self {
+        let not_before = Instant::MIN;
+        Self {
+            state,
+            piece_of: None,
+            reader: None,
+            rows: 0,
+            skipped_rows: 0,
+            reader_bytes: 0,
+            not_before,
+            is_waiting: false,
+            is_ending: false,
+            silent_since: None,
+        }
+    }
+
+    /// Makes one of a piece of a split that several subtasks share.
+    pub(crate) fn of_piece(piece: SharedPiece) -> Self {
+        let SharedPiece { key, state, reader } = piece;
+        Self { piece_of: Some(key), reader: Some(reader), ..Self::new(state) }
+    }
+
+    /// Notes that the reader is asked for rows from now on.
+    pub(crate) fn ask(&mut self, now: Instant) {
+        let since = *self.silent_since.get_or_insert(now);
+        self.forget(now.since(self.not_before.max(since)));
+    }
+
+    /// Leaves out a length of time in which the reader was not asked.
+    pub(crate) fn forget(&mut self, unasked: Duration) {
+        self.silent_since = self.silent_since.map(|since| since + unasked);
+    }
+
+    /// Notes that the reader has found rows.
+    pub(crate) fn found_rows(&mut self) {
+        self.silent_since = None;
+    }
+
+    /// Notes that the reader has nothing before a time.
+    pub(crate) fn found_none_before(&mut self, time: Instant) {
+        self.not_before = time;
+        self.is_waiting = true;
+    }
+
+    /// Notes where the reader is.
+    pub(crate) fn note_position(&mut self) {
+        if let Some(reader) = &self.reader {
+            self.state.split.position = reader.position();
+            self.skipped_rows = reader.skipped_rows();
+        }
+    }
+
+    /// Closes the reader for good.
+    pub(crate) fn finish(&mut self) {
+        self.note_position();
+        self.reader = None;
+        self.reader_bytes = 0;
+        self.state.finished = true;
+    }
+
+    /// Lets it end some time later, without a row in the meantime.
+    pub(crate) fn finish_after(&mut self, stays_open: Duration, now: Instant) {
+        self.note_position();
+        self.found_none_before(now + stays_open);
+        self.is_ending = true;
+    }
+
+    /// Ends the wait once its time has come: the split is readable again, or it finishes if it was
+    /// only staying open.
+    pub(crate) fn wake(&mut self) {
+        self.is_waiting = false;
+        if std::mem::take(&mut self.is_ending) {
+            self.finish();
+        }
+    }
+
+    /// Returns when the split becomes idle, or since when it is, where its reader finds nothing
+    /// until then; `None` where nobody knows what it has.
+    pub(crate) fn idle_at(
+        &self,
+        timeout: Duration,
+        is_being_read: bool,
+        now: Instant,
+    ) -> Option<Instant> {
+        let is_known = is_being_read || self.not_before > now;
+        self.silent_since.filter(|_| is_known).map(|since| since + timeout)
+    }
+}
+
+/// The orders in which a source task needs its unfinished splits, and sums over all splits.
+#[derive(Default)]
+pub(crate) struct SplitIndex {
+    pub(crate) by_watermark: BTreeSet<(TimestampMs, usize)>,
+    /// Splits that can be read now.
+    pub(crate) ready_by_watermark: BTreeSet<(TimestampMs, usize)>,
+    /// The same splits, by the time since which they can be read.
+    pub(crate) ready_by_time: BTreeSet<(Instant, usize)>,
+    /// The other splits, by the time until which they wait.
+    pub(crate) waiting: BTreeSet<(Instant, usize)>,
+    pub(crate) reader_bytes: usize,
+    pub(crate) skipped_rows: u64,
+}
+
+impl Index<OpenSplit> for SplitIndex {
+    fn insert(&mut self, key: usize, split: &OpenSplit) {
+        self.reader_bytes += split.reader_bytes;
+        self.skipped_rows += split.skipped_rows;
+        if split.state.finished {
+            return;
+        }
+        self.by_watermark.insert((split.state.watermark, key));
+        if split.is_waiting {
+            self.waiting.insert((split.not_before, key));
+        } else {
+            self.ready_by_watermark.insert((split.state.watermark, key));
+            self.ready_by_time.insert((split.not_before, key));
+        }
+    }
+
+    fn remove(&mut self, key: usize, split: &OpenSplit) {
+        self.reader_bytes -= split.reader_bytes;
+        self.skipped_rows -= split.skipped_rows;
+        self.by_watermark.remove(&(split.state.watermark, key));
+        self.ready_by_watermark.remove(&(split.state.watermark, key));
+        self.ready_by_time.remove(&(split.not_before, key));
+        self.waiting.remove(&(split.not_before, key));
+    }
+}
