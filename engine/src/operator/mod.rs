@@ -31,23 +31,81 @@ pub use build::build;
 pub(crate) use join::probe::match_counts::MatchCounts;
 pub use window::two_phase::split_window_aggregates;
 
-/// The [timer](Operator::next_timer) of an operator that has put work off. Until that is done it gets further rows only
-/// where a barrier is behind them.
+/// The [timer](Operator::next_timer) of an operator that has deferred work.
+///
+/// Until that work is done, the task delivers more rows only in order to reach a barrier.
 pub const AT_ONCE: TimestampMs = TimestampMs::MIN;
 
-/// Something that is done to a stream of batches.
+/// A step of a dataflow that consumes batches and emits batches.
 ///
-/// The trait has no defaulted methods on purpose: an operator that forgets its state must not
-/// compile. Those without state implement [`Transform`] instead.
+/// An operator is synchronous and knows no clock, channel or thread. Its task merges watermarks,
+/// aligns barriers and calls it in this order:
+///
+/// 1. [`restore`](Self::restore), once, if the job starts from a checkpoint.
+/// 2. [`process`](Self::process) for each batch, [`watermark`](Self::watermark) when event time
+///    advances, and [`processing_time`](Self::processing_time) when a timer is due.
+/// 3. [`flush`](Self::flush) and then [`snapshot`](Self::snapshot) at each checkpoint barrier.
+/// 4. [`end`](Self::end) for each bounded input that is exhausted, and a last `flush`.
+///
+/// Only `process` and the three methods about state are required, so that an operator cannot
+/// omit its state by accident. A stateless operator implements [`Transform`] instead.
+///
+/// An input is called a *port*. A join has port 0 (left) and port 1 (right); other operators
+/// have only port 0. If the input can contain retractions, its batches carry
+/// [weights](Batch::weights). An operator must never retract a row that it has not emitted.
+///
+/// To use a new operator in jobs, give it a [`Spec`](crate::graph::Spec) and add it to [`build`].
+///
+/// # Example
+///
+/// An operator that forwards its input and counts the rows across restarts:
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
+/// use arrow::datatypes::Int64Type;
+/// use rainstorm_engine::batch::Batch;
+/// use rainstorm_engine::operator::{Operator, Output};
+/// use rainstorm_engine::state::{StateReader, StateWriter};
+/// use rainstorm_engine::time::TimestampMs;
+/// use rainstorm_engine::{Error, Result};
+///
+/// /// State: the list `seen`, version 1, with one row. Runs as a single subtask.
+/// struct CountRows {
+///     seen: i64,
+/// }
+///
+/// impl Operator for CountRows {
+///     fn process(&mut self, _: usize, batch: Batch, _: TimestampMs, out: &mut Output) -> Result<()> {
+///         self.seen += batch.num_rows() as i64;
+///         out.push(batch)
+///     }
+///
+///     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
+///         let seen: ArrayRef = Arc::new(Int64Array::from(vec![self.seen]));
+///         let rows = RecordBatch::try_from_iter([("seen", seen)])
+///             .map_err(|error| Error::compute("write the row count", error))?;
+///         writer.list("seen", 1, rows)
+///     }
+///
+///     fn restore(&mut self, state: &StateReader) -> Result<()> {
+///         for rows in state.list("seen", 1)? {
+///             self.seen += rows.column(0).as_primitive::<Int64Type>().value(0);
+///         }
+///         Ok(())
+///     }
+///
+///     fn memory_bytes(&self) -> usize {
+///         size_of::<Self>()
+///     }
+/// }
+/// ```
 pub trait Operator: Send {
-    /// Tells whether rows of `port` may be delivered now. While it is false, the task leaves them
-    /// in their channels.
-    fn accepts(&self, port: usize) -> bool;
-
-    /// Takes a batch from `port`. `now` is the processing time.
+    /// Processes a batch from `port`. `now` is the processing time.
     ///
     /// # Errors
-    /// `Compute` where an expression fails on these rows.
+    /// `Compute` if an expression fails on these rows.
     fn process(
         &mut self,
         port: usize,
@@ -56,64 +114,108 @@ pub trait Operator: Send {
         out: &mut Output,
     ) -> Result<()>;
 
-    /// Takes the task's watermark, which is the minimum over its inputs and only ever rises, and
-    /// returns the one that holds for the output. What it emits goes before that. One that is not
-    /// above those returned before is not passed on.
+    /// Writes the state, or its changes since the last snapshot. Called at a barrier, after a
+    /// [`flush`](Self::flush).
+    ///
+    /// Table names, versions and columns are a stored format. To change a table, raise its
+    /// version and add a step to [`migration`](crate::migration).
     ///
     /// # Errors
-    /// `Compute` where an aggregate or expression fails.
-    fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark>;
-
-    /// Takes the processing time once it has reached [`next_timer`](Self::next_timer). Returns the
-    /// output's watermark where that follows from the clock; what it emits goes before that.
-    ///
-    /// # Errors
-    /// `Compute` where an aggregate or expression fails.
-    fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>>;
-
-    /// Returns the processing time at which the operator wants to be called next.
-    fn next_timer(&self) -> Option<TimestampMs>;
-
-    /// Learns that all channels of `port` have ended. The end of all ports is preceded by
-    /// [`Watermark::MAX`] and followed by a last [`flush`](Self::flush).
-    ///
-    /// # Errors
-    /// `Compute` where an aggregate or expression fails.
-    fn end(&mut self, port: usize, out: &mut Output) -> Result<()>;
-
-    /// Emits what has been gathered. Called before each barrier, when the input has run dry or
-    /// the buffer timeout is over, and at the end: no snapshot contains unemitted changes.
-    ///
-    /// # Errors
-    /// `Compute` where an aggregate or expression fails.
-    fn flush(&mut self, out: &mut Output) -> Result<()>;
-
-    /// Goes on with a call in which it has [paused](Output::pause), and may do so again.
-    ///
-    /// # Errors
-    /// Those of that call.
-    fn resume(&mut self, out: &mut Output) -> Result<()>;
-
-    /// Tells whether no further row makes a difference to what it emits, from now on for ever.
-    fn is_satisfied(&self) -> bool;
-
-    /// Writes its state, or what has changed of it since the last call. Called after a flush, at a barrier.
-    ///
-    /// # Errors
-    /// `Compute` where an aggregate cannot give its state.
+    /// `Compute` if an accumulator cannot produce its state; `Memory` if the copy exceeds the
+    /// budget.
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()>;
 
-    /// Takes its state back. Called at most once, before anything else.
+    /// Loads the state from a checkpoint, which may have been taken at another parallelism.
+    /// Called at most once, before any input.
     ///
     /// # Errors
-    /// `Restore` where the state is of another shape.
+    /// `Restore` if the state does not have the expected layout.
     fn restore(&mut self, state: &StateReader) -> Result<()>;
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, which counts against the job's budget. Called
+    /// often, so it must not scan the state.
     fn memory_bytes(&self) -> usize;
 
-    /// Returns what it has dropped or found odd since the start. Rows in and out are counted by the task.
-    fn counts(&self) -> Counts;
+    /// Returns whether the operator is ready for rows from `port`. While it is not, the task
+    /// leaves them in their channels. The default is always ready.
+    fn accepts(&self, _port: usize) -> bool {
+        true
+    }
+
+    /// Advances event time and returns the watermark of the output. The default forwards
+    /// `watermark`.
+    ///
+    /// `watermark` is the minimum over all inputs and never decreases. Rows emitted by this call
+    /// precede the returned watermark, which is forwarded only if it exceeds the previous one.
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
+        Ok(watermark)
+    }
+
+    /// Returns the processing time at which [`processing_time`](Self::processing_time) is due.
+    /// The default sets no timer.
+    fn next_timer(&self) -> Option<TimestampMs> {
+        None
+    }
+
+    /// Fires the timer, once `now` has reached [`next_timer`](Self::next_timer).
+    ///
+    /// Returns the watermark of the output if it derives from the clock. Rows emitted by this
+    /// call precede that watermark.
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn processing_time(
+        &mut self,
+        _now: TimestampMs,
+        _out: &mut Output,
+    ) -> Result<Option<Watermark>> {
+        Ok(None)
+    }
+
+    /// Emits buffered changes. An operator that buffers output must implement this, because a
+    /// snapshot must not contain unemitted changes.
+    ///
+    /// Called before each barrier, when no input is waiting, when the buffer timeout expires, and
+    /// at the end of the input.
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn flush(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// Reports that all channels of `port` have ended. The end of the last port is preceded by
+    /// [`Watermark::MAX`] and followed by a final [`flush`](Self::flush).
+    ///
+    /// # Errors
+    /// `Compute` if an aggregate or expression fails.
+    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// Continues a call that [paused](Output::pause), and may pause again. An operator that
+    /// pauses must implement this.
+    ///
+    /// # Errors
+    /// Those of the paused call.
+    fn resume(&mut self, _out: &mut Output) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns whether no further input can ever change the output, as with a `LIMIT` that has
+    /// been reached. The task can then stop reading.
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+
+    /// Returns the numbers of dropped and anomalous rows since the operator started. The task
+    /// counts input and output rows itself.
+    fn counts(&self) -> Counts {
+        Counts::default()
+    }
 }
 
 /// An operator without state, timers or more than one input.

@@ -17,8 +17,8 @@ use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
 use crate::hash::hash_keys;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::table::lists::Lists;
-use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 const STREAM: usize = 0;
@@ -174,28 +174,8 @@ impl Operator for LookupJoin {
         self.add(batch.rows())
     }
 
-    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
-        Ok(watermark)
-    }
-
-    fn processing_time(
-        &mut self,
-        _now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        Ok(None)
-    }
-
-    fn next_timer(&self) -> Option<TimestampMs> {
-        None
-    }
-
     fn end(&mut self, port: usize, _out: &mut Output) -> Result<()> {
         if port == TABLE && !self.is_complete { self.complete() } else { Ok(()) }
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
@@ -213,10 +193,6 @@ impl Operator for LookupJoin {
             return Ok(());
         }
         if self.is_outer { self.emit_unmatched(batch, found, out) } else { Ok(()) }
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
@@ -252,10 +228,6 @@ impl Operator for LookupJoin {
 
     fn memory_bytes(&self) -> usize {
         self.table.sealed_bytes()
-    }
-
-    fn counts(&self) -> Counts {
-        Counts::default()
     }
 }
 

@@ -9,8 +9,8 @@ use crate::graph::LimitSpec;
 use crate::operator::{Operator, Output};
 use crate::state::table::columns::numbers;
 use crate::state::table::columns::part;
-use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 const NAME: &str = "taken";
@@ -39,10 +39,6 @@ impl Limit {
 }
 
 impl Operator for Limit {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -60,34 +56,6 @@ impl Operator for Limit {
         let passed = (self.taken - before).saturating_sub(skipped);
         // Both are at most the number of rows.
         out.push(Batch::insert(rows.slice(skipped as usize, passed as usize)))
-    }
-
-    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
-        Ok(watermark)
-    }
-
-    fn processing_time(
-        &mut self,
-        _now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        Ok(None)
-    }
-
-    fn next_timer(&self) -> Option<TimestampMs> {
-        None
-    }
-
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
     }
 
     fn is_satisfied(&self) -> bool {
@@ -111,10 +79,6 @@ impl Operator for Limit {
 
     fn memory_bytes(&self) -> usize {
         0
-    }
-
-    fn counts(&self) -> Counts {
-        Counts::default()
     }
 }
 

@@ -10,7 +10,7 @@ use crate::batch::Batch;
 use crate::batch::size::Ledger;
 use crate::graph::SortSpec;
 use crate::operator::{Operator, Output};
-use crate::state::{Counts, StateReader, StateWriter};
+use crate::state::{StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
@@ -122,10 +122,6 @@ fn failed(error: arrow::error::ArrowError) -> Error {
 }
 
 impl Operator for Sort {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -149,30 +145,6 @@ impl Operator for Sort {
         Ok(watermark)
     }
 
-    fn processing_time(
-        &mut self,
-        _now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        Ok(None)
-    }
-
-    fn next_timer(&self) -> Option<TimestampMs> {
-        None
-    }
-
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn is_satisfied(&self) -> bool {
         self.spec.count == 0
     }
@@ -190,10 +162,6 @@ impl Operator for Sort {
 
     fn memory_bytes(&self) -> usize {
         self.ledger.bytes() + self.held.iter().map(|held| held.keys.size()).sum::<usize>()
-    }
-
-    fn counts(&self) -> Counts {
-        Counts::default()
     }
 }
 

@@ -3,8 +3,8 @@
 use crate::Result;
 use crate::batch::Batch;
 use crate::operator::{Operator, Output, Transform};
-use crate::state::{Counts, StateReader, StateWriter};
-use crate::time::{TimestampMs, Watermark};
+use crate::state::{StateReader, StateWriter};
+use crate::time::TimestampMs;
 
 /// A stateless operator that may [pause](Output::pause), because one batch can become many.
 pub(crate) trait Expansion: Send {
@@ -30,10 +30,6 @@ impl<T: Transform> Expansion for T {
 pub(crate) struct TransformOperator<T>(pub(crate) T);
 
 impl<T: Expansion> Operator for TransformOperator<T> {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -44,36 +40,8 @@ impl<T: Expansion> Operator for TransformOperator<T> {
         self.0.begin(batch, out)
     }
 
-    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
-        Ok(watermark)
-    }
-
-    fn processing_time(
-        &mut self,
-        _now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        Ok(None)
-    }
-
-    fn next_timer(&self) -> Option<TimestampMs> {
-        None
-    }
-
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         self.0.resume(out)
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, _writer: &mut StateWriter) -> Result<()> {
@@ -86,9 +54,5 @@ impl<T: Expansion> Operator for TransformOperator<T> {
 
     fn memory_bytes(&self) -> usize {
         0
-    }
-
-    fn counts(&self) -> Counts {
-        Counts::default()
     }
 }

@@ -169,10 +169,6 @@ fn failed(error: ArrowError) -> Error {
 }
 
 impl Operator for Materialize {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -192,10 +188,6 @@ impl Operator for Materialize {
         out.push(batch.with_rows(rows.map_err(failed)?)?)
     }
 
-    fn watermark(&mut self, watermark: Watermark, _out: &mut Output) -> Result<Watermark> {
-        Ok(watermark)
-    }
-
     fn processing_time(
         &mut self,
         now: TimestampMs,
@@ -211,22 +203,6 @@ impl Operator for Materialize {
 
     fn next_timer(&self) -> Option<TimestampMs> {
         self.table.next_sweep()
-    }
-
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

@@ -154,10 +154,6 @@ impl LocalWindowAggregate {
 }
 
 impl Operator for LocalWindowAggregate {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -184,22 +180,6 @@ impl Operator for LocalWindowAggregate {
         Ok(watermark)
     }
 
-    fn processing_time(
-        &mut self,
-        _now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        Ok(None)
-    }
-
-    fn next_timer(&self) -> Option<TimestampMs> {
-        None
-    }
-
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn flush(&mut self, out: &mut Output) -> Result<()> {
         self.send_until(TimestampMs::MAX, out)
     }
@@ -215,10 +195,6 @@ impl Operator for LocalWindowAggregate {
             }
         }
         Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, _writer: &mut StateWriter) -> Result<()> {

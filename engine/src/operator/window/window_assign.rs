@@ -87,10 +87,6 @@ impl WindowAssign {
 }
 
 impl Operator for WindowAssign {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -121,14 +117,6 @@ impl Operator for WindowAssign {
         self.time.is_none().then(|| self.clock.next_timer())
     }
 
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         let Some(mut rest) = self.rest.take() else { return Ok(()) };
         let (rows, windows) = self.assign(&mut rest);
@@ -146,10 +134,6 @@ impl Operator for WindowAssign {
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
             .map_err(|error| Error::compute("append the windows of rows", error))?;
         out.push(batch.with_rows(rows)?)
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

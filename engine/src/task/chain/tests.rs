@@ -80,10 +80,6 @@ impl Operator for Gathers {
         self.emit(out)
     }
 
-    fn is_satisfied(&self) -> bool {
-        false
-    }
-
     fn snapshot(&mut self, _: &mut StateWriter) -> Result<()> {
         Ok(())
     }

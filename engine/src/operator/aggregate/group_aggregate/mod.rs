@@ -331,10 +331,6 @@ impl GroupAggregate {
 }
 
 impl Operator for GroupAggregate {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -434,14 +430,6 @@ impl Operator for GroupAggregate {
             self.settle(ids);
         }
         Ok(())
-    }
-
-    fn resume(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

@@ -352,10 +352,6 @@ impl ChangelogJoin {
 }
 
 impl Operator for ChangelogJoin {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         port: usize,
@@ -412,10 +408,6 @@ impl Operator for ChangelogJoin {
         Ok(())
     }
 
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         if !self.repeats.is_empty() {
             self.repeats.emit(out)?;
@@ -429,10 +421,6 @@ impl Operator for ChangelogJoin {
             out.pause();
         }
         Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

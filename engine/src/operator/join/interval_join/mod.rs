@@ -369,10 +369,6 @@ impl SliceRows {
 }
 
 impl Operator for IntervalJoin {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         port: usize,
@@ -414,14 +410,6 @@ impl Operator for IntervalJoin {
         (!self.backlog.batches.is_empty() || self.held.is_some()).then_some(AT_ONCE)
     }
 
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         if let Some(mut probing) = self.probing.take() {
             if self.probe(&mut probing, out)? {
@@ -439,10 +427,6 @@ impl Operator for IntervalJoin {
             self.pass(out)?;
         }
         Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

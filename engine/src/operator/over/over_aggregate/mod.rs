@@ -257,10 +257,6 @@ fn prepared(
 }
 
 impl Operator for OverAggregate {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -309,10 +305,6 @@ impl Operator for OverAggregate {
         self.groups.next_sweep()
     }
 
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn flush(&mut self, out: &mut Output) -> Result<()> {
         let emits = self.is_over || self.spec.emit != Emit::Final;
         if emits && !self.dirty.is_empty() { self.resume(out) } else { Ok(()) }
@@ -339,10 +331,6 @@ impl Operator for OverAggregate {
             self.flushed = 0;
         }
         Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

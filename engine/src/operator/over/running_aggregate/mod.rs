@@ -179,10 +179,6 @@ fn rounds(ids: &[u32], peers: impl Iterator<Item = usize>) -> Rounds {
 }
 
 impl Operator for RunningAggregate {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -226,24 +222,12 @@ impl Operator for RunningAggregate {
         self.table.next_sweep()
     }
 
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         let Some(rows) = self.buffer.as_mut().map_or(Ok(None), TimeBuffer::next_due)? else {
             return Ok(());
         };
         out.pause();
         self.emit(&rows, out)
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

@@ -137,10 +137,6 @@ impl TopN {
 }
 
 impl Operator for TopN {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -215,10 +211,6 @@ impl Operator for TopN {
         self.groups.next_sweep()
     }
 
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn flush(&mut self, out: &mut Output) -> Result<()> {
         if self.emits { self.resume(out) } else { Ok(()) }
     }
@@ -240,10 +232,6 @@ impl Operator for TopN {
             self.groups.tidy(done);
         }
         Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

@@ -263,10 +263,6 @@ impl SessionAssign {
 }
 
 impl Operator for SessionAssign {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -293,26 +289,6 @@ impl Operator for SessionAssign {
         })
     }
 
-    fn processing_time(
-        &mut self,
-        _now: TimestampMs,
-        _out: &mut Output,
-    ) -> Result<Option<Watermark>> {
-        Ok(None)
-    }
-
-    fn next_timer(&self) -> Option<TimestampMs> {
-        None
-    }
-
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
-    fn flush(&mut self, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn resume(&mut self, out: &mut Output) -> Result<()> {
         let (mut places, mut windows) = (Vec::new(), Vec::new());
         while places.len() < TARGET_BATCH_ROWS
@@ -329,10 +305,6 @@ impl Operator for SessionAssign {
             out.pause();
         }
         if places.is_empty() { Ok(()) } else { self.emit(&places, &windows, out) }
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {

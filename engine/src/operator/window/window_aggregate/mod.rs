@@ -267,10 +267,6 @@ pub(crate) fn insertions(batch: Batch) -> Result<RecordBatch> {
 }
 
 impl Operator for WindowAggregate {
-    fn accepts(&self, _port: usize) -> bool {
-        true
-    }
-
     fn process(
         &mut self,
         _port: usize,
@@ -304,10 +300,6 @@ impl Operator for WindowAggregate {
         self.clock.as_ref().map(WindowClock::next_timer)
     }
 
-    fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        Ok(())
-    }
-
     fn flush(&mut self, _out: &mut Output) -> Result<()> {
         self.fired_bytes = 0;
         Ok(())
@@ -330,10 +322,6 @@ impl Operator for WindowAggregate {
             self.passed.advance(firing.until);
         }
         Ok(())
-    }
-
-    fn is_satisfied(&self) -> bool {
-        false
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
