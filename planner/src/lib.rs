@@ -7,18 +7,22 @@
 //!
 //! The planner does no I/O and runs nothing. A script is planned whole before any of it starts.
 
-mod analysis;
+mod analyzer;
 mod bind;
 pub mod catalog;
+mod check;
 mod coerce;
 mod define;
 mod diagnose;
 pub mod error;
+mod execution;
 mod explain;
 mod expression;
 mod hint;
+mod inspect;
 mod interval;
 mod lower;
+mod normalize;
 mod options;
 mod parse;
 mod planner;
@@ -32,6 +36,7 @@ pub mod settings;
 mod show;
 pub mod statement;
 mod stream;
+mod subquery;
 mod table_options;
 pub mod types;
 mod visit;

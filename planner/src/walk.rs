@@ -164,6 +164,19 @@ pub(crate) fn is_subquery(expr: &Expr) -> bool {
     )
 }
 
+/// Tells whether a plan or what is below it has columns of the query around.
+pub(crate) fn is_correlated(plan: &LogicalPlan) -> Result<bool> {
+    let is_outer = |part: &Expr| Ok(matches!(part, Expr::OuterReferenceColumn(..)));
+    plan.exists(|node| {
+        let mut found = false;
+        node.apply_expressions(|expr| {
+            found |= expr.exists(is_outer)?;
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        Ok(found)
+    })
+}
+
 /// Applies rules to an expression and its parts, from the bottom up.
 fn of_expr(expr: Expr, schema: &DFSchema, rules: &[ExprRule<'_>]) -> Result<Transformed<Expr>> {
     expr.rewrite_up(|expr| apply(rules, expr, |rule, expr| rule(expr, schema)))

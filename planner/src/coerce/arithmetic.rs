@@ -18,8 +18,8 @@ use rainstorm_engine::function::{
     Arithmetic, CHECKED_CHAIN, EQUAL_NANS, LINK, Registry, chain_operators, operators_of_chain,
 };
 
-use super::chains::as_trees;
-use super::depth::is_link;
+use super::type_hints::is_link;
+use crate::normalize::chains::as_trees;
 use crate::settings::Overflow;
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
@@ -29,7 +29,7 @@ use crate::walk::each_expression;
 ///
 /// # Errors
 /// Expressions that have no type.
-pub(super) fn checked(
+pub(crate) fn checked(
     plan: LogicalPlan,
     functions: &Registry,
     overflow: Overflow,

@@ -17,7 +17,7 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// Rows of VALUES whose types have nothing in common.
-pub(super) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
     let typed = plan.rewrite_up(|node| match node {
         // Numbers of rows are looked at as they are.
         LogicalPlan::Limit(_) => Ok(Transformed::no(node)),

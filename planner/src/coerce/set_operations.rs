@@ -21,10 +21,10 @@ use datafusion::optimizer::analyzer::type_coercion::coerce_union_schema;
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::Span;
 
-use super::agree::{agreed, converted};
-use super::check::alike_columns;
-use crate::analysis::internal_name;
+use super::common_type::{agreed, converted};
+use crate::check::types::alike_columns;
 use crate::error::{fail, unsupported};
+use crate::inspect::internal_name;
 
 /// Returns the word for what a join of a bound plan stands for. Nothing else that is written makes
 /// joins in which nulls are equal.
@@ -40,7 +40,7 @@ fn word(join: &Join) -> Option<&'static str> {
 ///
 /// # Errors
 /// Columns that have no common type, or a type whose values are not compared.
-pub(super) fn common_types(
+pub(crate) fn common_types(
     plan: LogicalPlan,
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {
@@ -161,7 +161,7 @@ fn with_types(side: LogicalPlan, types: &[DataType], functions: &Registry) -> Re
 ///
 /// # Errors
 /// None of its own.
-pub(super) fn count_copies(
+pub(crate) fn count_copies(
     plan: LogicalPlan,
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {

@@ -15,10 +15,11 @@ use sqlparser::ast::{
 };
 use sqlparser::parser::Parser;
 
-use super::{LITERALS, collected, of_literals, place};
+use super::{LITERALS, collected, locate, of_literals};
+use crate::analyzer::typed;
 use crate::bind::bind_query;
-use crate::coerce::{Engine, typed};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
+use crate::execution::Engine;
 use crate::parse::RainstormDialect;
 use crate::resolve::constraint;
 use crate::session::QueryContext;
@@ -157,8 +158,8 @@ impl Trial<'_> {
             errors = of_literals(errors, &collected(&error));
         }
         let place = |error: SqlError| {
-            let literal = place::literal_in(&error.message, expr)
-                .or_else(|| place::quoted_in(&error.message, expr));
+            let literal = locate::literal_in(&error.message, expr)
+                .or_else(|| locate::quoted_in(&error.message, expr));
             error.or_at(literal.unwrap_or_else(|| expr.span()))
         };
         Found::Break(SqlErrors(errors.into_iter().map(place).collect()))

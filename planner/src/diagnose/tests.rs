@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rainstorm_engine::time::{ClockRef, SimulatedClock};
 use rainstorm_engine::wording::is_foreign;
 
-use super::sentences;
+use super::translations;
 use crate::Planner;
 use crate::error::SqlError;
 use crate::script::Script;
@@ -329,10 +329,10 @@ const REFUSED: &[&str] = &[
 
 #[test]
 fn every_sentence_of_datafusions_is_said_in_sqls_words() {
-    let _ = sentences::hits::take();
+    let _ = translations::hits::take();
     let said = all(REFUSED);
-    let hits = sentences::hits::take();
-    let never = sentences::KNOWN.iter().enumerate().filter(|(index, _)| !hits.contains(index));
+    let hits = translations::hits::take();
+    let never = translations::KNOWN.iter().enumerate().filter(|(index, _)| !hits.contains(index));
     let never: Vec<&str> = never.map(|(_, sentence)| sentence.theirs).collect();
     insta::assert_snapshot!(said);
     assert!(never.is_empty(), "never met: {never:#?}");

@@ -4,7 +4,7 @@ use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
 use rainstorm_engine::wording::{in_plain_words, reason, tidy};
 
-use super::sentences::{Place, known};
+use super::translations::{Place, known};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
 /// What is said about an error, and where its place is found.

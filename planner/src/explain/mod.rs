@@ -13,7 +13,7 @@ use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
 use crate::catalog::{CatalogTable, has_upserts};
-use crate::coerce::as_written;
+use crate::coerce::arithmetic::as_written;
 use crate::stream::{Derived, OutputWatermark, State};
 use crate::visit::Rewrite;
 

@@ -1,28 +1,13 @@
 //! From a rewritten plan to a job graph.
 
-mod aggregate;
 mod distribution;
 mod expr;
 mod flow;
-mod join;
-mod join_words;
-mod materialize;
-mod ordered;
-mod over;
+mod node;
 mod relation;
-mod scan;
-mod session;
-
-mod sink;
-mod site;
-mod sort;
+mod scan_site;
 mod stages;
 mod subexpression;
-mod subquery;
-mod top_n;
-mod unnest;
-mod upsert;
-mod values;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,9 +24,9 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
+pub(crate) use self::node::sink::{results_for, results_of};
 use self::relation::{Layout, PendingWindow, Place, Relation, field_of};
-pub(crate) use self::sink::{results_for, results_of};
-use self::site::{Site, Sites};
+use self::scan_site::{Site, Sites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};
 use crate::stream::{
@@ -91,7 +76,7 @@ impl<'a> Lowering<'a> {
     ) -> Result<Self> {
         let mut sites = Sites::default();
         for plan in plans {
-            subquery::refuse(plan)?;
+            node::subquery::refuse(plan)?;
             sites.collect(plan, 0);
         }
         Ok(Self {

@@ -15,8 +15,8 @@ use datafusion::logical_expr::{BinaryExpr, Case, Expr, Operator};
 use rainstorm_engine::wording::{expression_sql, operand_sql, written_sql};
 
 use super::expr::physical;
-use super::site::is_cheap;
-pub(crate) use crate::analysis::free_name;
+use super::scan_site::is_cheap;
+pub(crate) use crate::inspect::free_name;
 use crate::visit::Rewrite;
 
 /// Beyond this many nodes of expressions nothing is looked for: the search is quadratic.

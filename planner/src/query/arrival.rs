@@ -23,9 +23,9 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::connector::filesystem::{CHANGELOG_MODE, ORDER_COLUMNS};
 
-use crate::analysis::internal_name;
 use crate::bind::counts_copies;
 use crate::catalog::{CatalogTable, TableDefinition};
+use crate::inspect::internal_name;
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 

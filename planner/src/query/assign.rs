@@ -16,9 +16,11 @@ use sqlparser::ast::{Expr as SqlExpr, Query, Select, SelectItem, SetExpr, Spanne
 use sqlparser::tokenizer::Span;
 
 use super::written::Written;
+use crate::analyzer::typed_expression;
 use crate::bind::bind_constant;
 use crate::catalog::{Column, TableDefinition};
-use crate::coerce::{by_position, is_ambiguous, renamed_to, same_shape, typed_expression};
+use crate::check::types::{is_ambiguous, same_shape};
+use crate::coerce::row_casts::{by_position, renamed_to};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;

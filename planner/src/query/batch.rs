@@ -19,11 +19,11 @@ use rainstorm_engine::graph::{BatchQuery, SourceSpec};
 use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};
-use crate::analysis::{enforces, source_options};
 use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
+use crate::inspect::{enforces, source_options};
 use crate::lower::{free_name, part_name, physical};
-use crate::rewrite::{self, batch_rules, correlated, guarded, last_taken_number, leaves};
+use crate::rewrite::{self, batch_rules, correlated, guarded, last_taken_number, nested_fields};
 use crate::settings::Settings;
 use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
@@ -46,7 +46,8 @@ impl BatchPlan {
         // Guards come after DataFusion's rules, which would undo them.
         let optimized =
             guarded(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
-        let optimized = without_empty_relations(optimized)?.rewrite_up(leaves::of_node)?.data;
+        let optimized =
+            without_empty_relations(optimized)?.rewrite_up(nested_fields::of_node)?.data;
         let filtered = with_filters_at_sources(constants::hidden(optimized)?)?;
         let is_serial = arrival::depends_on_arrival(&plan)?;
         let parallelism = if is_serial { 1 } else { settings.parallelism().unwrap_or(1) };

@@ -7,10 +7,10 @@ use rainstorm_engine::connector::comes_once;
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
-use crate::analysis::describe;
 use crate::bind::counts_copies;
 use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
+use crate::inspect::describe;
 use crate::lower::Share;
 use crate::settings::RuntimeMode;
 use crate::stream::{Results, derive, goes_by_arrival, unaliased};

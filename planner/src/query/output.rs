@@ -9,8 +9,8 @@ use datafusion::logical_expr::{
 use rainstorm_engine::graph::LimitSpec;
 use sqlparser::tokenizer::Span;
 
-use crate::analysis::free_name;
 use crate::error::{fail, unsupported};
+use crate::inspect::free_name;
 use crate::rewrite::{first_rows, needs_top_n};
 use crate::script::SortColumn;
 use crate::stream::{Results, derive, unaliased};

@@ -13,20 +13,19 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
-use super::expansion::{
+use super::desugar::expansion::{
     check_nodes, definition_of, expanded_body, expanded_nodes, has_large_operands, is_unexpanded,
     nodes,
 };
-use super::frame;
-use super::like::rewrite_escape;
-use super::literal::rewrite_literal;
-use super::names::{column_of_relation, of_merged};
-use super::rewrite::{
+use super::desugar::functions::{
     RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS, quote_unit, rename, rewrite_call, rewrite_quantified,
     rewrite_rounding,
 };
+use super::desugar::like::rewrite_escape;
+use super::desugar::literal::rewrite_literal;
+use super::desugar::{frame, tuples};
+use super::names::{column_of_relation, of_merged};
 use super::scope::Scope;
-use super::tuples;
 use crate::error::{SqlError, SqlErrorCode, counted, drawn_twice, suggest};
 use crate::parse::interval;
 use crate::statement::ObjectKind;

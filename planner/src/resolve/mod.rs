@@ -5,23 +5,16 @@
 //! written as expressions become those expressions. What it cannot see into, it lets through;
 //! binding reports what is left.
 
+mod desugar;
 mod expanded_size;
-mod expansion;
 mod expression;
-mod frame;
-mod like;
-mod literal;
 mod names;
 mod output;
-mod refuse;
 mod relation;
-mod rewrite;
 mod scope;
 mod star;
 mod system;
-mod tuples;
-mod using;
-mod window;
+mod unsupported;
 
 use std::collections::BTreeSet;
 
@@ -31,17 +24,18 @@ use sqlparser::ast::{
     SelectItemQualifiedWildcardKind, SetExpr, Values, Visit, VisitMut,
 };
 
+pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
+pub(crate) use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
+use self::desugar::{frame, using, window};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use crate::session::QueryContext;
 use crate::statement::{Insert, ObjectKind};
 use crate::table_options::check_hint;
 use crate::visit::visit_mut;
 pub(crate) use expanded_size::check_expanded_size;
-pub(crate) use expansion::{expansion, is_unexpanded};
 use expression::ExpressionVisitor;
 pub(crate) use expression::is_built_in;
 pub(crate) use relation::constraint;
-pub(crate) use rewrite::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 use scope::{Columns, OutputColumn, RelationScope, Scope};
 
 /// Resolves the names of a query.
@@ -107,7 +101,7 @@ impl<'a> Resolver<'a> {
 
     /// Starts with what is not supported of a part of a statement.
     fn over<T: Visit>(context: QueryContext<'a>, node: &T) -> Self {
-        Self { errors: refuse::unsupported(node), ..Self::new(context) }
+        Self { errors: unsupported::unsupported(node), ..Self::new(context) }
     }
 
     fn finish<T>(mut self, node: T) -> Result<T, SqlErrors> {
@@ -374,7 +368,7 @@ impl<'a> Resolver<'a> {
 
     /// Reports functions of several rows in a clause that is about single ones.
     fn of_single_rows<T: Visit>(&mut self, node: &T, clause: &str) {
-        self.errors.extend(refuse::of_several_rows(node, clause, self.context.functions));
+        self.errors.extend(unsupported::of_several_rows(node, clause, self.context.functions));
     }
 
     fn unknown_table(&mut self, name: &Ident) {

@@ -7,10 +7,11 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use super::desugar::using;
 use super::expression::WINDOW_FUNCTIONS;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
 use super::star::{self, Shown};
-use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system, using};
+use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
 use crate::hint;

@@ -9,13 +9,13 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
 use datafusion::optimizer::Optimizer;
 use rainstorm_engine::function::aggregate_name;
 
-use super::empty::EliminateEmpty;
-use super::fallible::can_fail;
-use super::filters::PushDownFilters;
-use super::generated_names::has_distinct_alias;
-use super::inlining::PruneProjections;
-use super::marks::MarkSubqueries;
+use super::expression::fallible::can_fail;
+use super::overrides::eliminate_empty::EliminateEmpty;
+use super::overrides::generated_names::has_distinct_alias;
+use super::overrides::prune_projections::PruneProjections;
+use super::overrides::push_down_filters::PushDownFilters;
 use super::{Rule, Rules, Simplify};
+use crate::subquery::mark_joins::MarkSubqueries;
 use crate::walk::has_expression;
 
 /// A rule that joins by all conditions as by the last: by `=` as by IS NOT DISTINCT FROM.

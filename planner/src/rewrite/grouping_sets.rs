@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::graph::ChangelogMode;
 
-use crate::analysis::internal_name;
+use crate::inspect::internal_name;
 use crate::stream::{Results, derive};
 
 /// What the id of a row's set is called on the way.

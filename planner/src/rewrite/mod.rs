@@ -5,21 +5,11 @@
 //! rule that DataFusion adds does not run here until someone has looked at it.
 
 mod batch;
-mod casts;
 mod constants;
-mod durations;
-mod empty;
-mod fallible;
-mod filters;
-mod generated_names;
+mod expression;
 mod grouping_sets;
-mod guards;
-mod inlining;
-mod keys;
-pub(crate) mod leaves;
-mod marks;
-mod simplify;
-mod staged;
+pub(crate) mod nested_fields;
+mod overrides;
 mod top_n;
 mod volatile;
 mod watermarks;
@@ -42,20 +32,22 @@ use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerContext, Optimi
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::batch_rules;
-use self::empty::EliminateEmpty;
-pub(crate) use self::fallible::can_fail;
-use self::filters::PushDownFilters;
-pub(crate) use self::generated_names::last_taken_number;
-pub(crate) use self::guards::{Asked, filtered, guarded, lazy};
-pub(crate) use self::inlining::Inlined;
-use self::inlining::PruneProjections;
-use self::marks::MarkSubqueries;
-pub(crate) use self::simplify::Simplify;
+pub(crate) use self::expression::fallible::can_fail;
+pub(crate) use self::expression::guards::{Asked, filtered, guarded, lazy};
+use self::expression::{casts, durations, staged};
+use self::overrides::eliminate_empty::EliminateEmpty;
+pub(crate) use self::overrides::generated_names::last_taken_number;
+pub(crate) use self::overrides::prune_projections::Inlined;
+use self::overrides::prune_projections::PruneProjections;
+use self::overrides::push_down_filters::PushDownFilters;
+pub(crate) use self::overrides::simplify::Simplify;
+use self::overrides::unnest_keys;
 pub(crate) use self::top_n::{first_rows, needs_top_n};
-use crate::coerce::with_checked_constants;
+use crate::check::sizes::with_checked_constants;
 use crate::error::{fail, unsupported};
 use crate::options::options;
 use crate::stream::{self, Results};
+use crate::subquery::mark_joins::MarkSubqueries;
 use crate::visit::Rewrite;
 use crate::walk::walk;
 
@@ -121,7 +113,7 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
         }],
     )?;
     let plan = top_n::without_numbers(run(last_rules(), plan)?)?;
-    Ok(plan.rewrite_up(leaves::of_aggregate)?.data)
+    Ok(plan.rewrite_up(nested_fields::of_aggregate)?.data)
 }
 
 /// Applies rules of DataFusion's optimiser.
@@ -134,7 +126,7 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
         .without_query_execution_start_time();
     context.alias_generator().update_min_id(last_taken_number(&plan)?);
     let optimize = |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {});
-    let optimized = keys::hidden_from(staged::compiled(plan)?, optimize);
+    let optimized = unnest_keys::hidden_from(staged::compiled(plan)?, optimize);
     optimized.and_then(with_checked_constants).map_err(|error| match error.find_root() {
         // Columns are lost or doubled where conditions are pulled out of subqueries.
         DataFusionError::SchemaError(..) => correlated(),

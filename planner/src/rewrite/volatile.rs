@@ -12,7 +12,7 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::graph::ChangelogMode;
 
-use crate::analysis::internal_name;
+use crate::inspect::internal_name;
 use crate::stream::{Results, derive};
 use crate::visit::Rewrite;
 

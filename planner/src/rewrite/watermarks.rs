@@ -8,8 +8,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 
-use crate::analysis::enforces;
 use crate::catalog::CatalogTable;
+use crate::inspect::enforces;
 use crate::stream::{Derived, Results, Watermark, derive, node_of, plan_of};
 use crate::visit::Rewrite;
 

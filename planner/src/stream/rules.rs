@@ -6,8 +6,8 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, TableScan, Union, Un
 
 use super::property::{OutputWatermark, Properties, Results, TimeColumn, together};
 use super::{aggregate, join, nodes, over};
-use crate::analysis::describe;
 use crate::catalog::CatalogTable;
+use crate::inspect::describe;
 
 /// Derives what is known of a node's rows from what is known of its inputs'. There is no rule for
 /// "the others" on purpose: a kind of node without a rule must not compile.

@@ -19,7 +19,7 @@ use super::property::{
     WindowPart,
 };
 use super::rules::{column_of, only};
-use crate::analysis::internal_name;
+use crate::inspect::internal_name;
 
 /// The last column of sessions of lines.
 pub(crate) const FIRED_AT: &str = "time of the firing";

@@ -9,7 +9,7 @@ use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, ident};
 
 use super::columns;
 use super::windows::{last_column, timed_lines};
-use crate::analysis::internal_name;
+use crate::inspect::internal_name;
 use crate::stream::{
     FIRED_AT, SessionTable, WINDOW_COLUMNS, WindowTable, column_of, node_of, plan_of,
 };

@@ -7,7 +7,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
 use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 
 use super::{columns, counts_copies, sessions, standing};
-use crate::analysis::internal_name;
+use crate::inspect::internal_name;
 use crate::stream::{
     TimeColumn, Watermark, WindowTable, is_updated, node_of, plan_of, time_of, unaliased,
 };

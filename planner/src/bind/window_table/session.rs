@@ -8,8 +8,8 @@ use rainstorm_engine::graph::Window;
 use sqlparser::ast::{Expr as SqlExpr, Spanned};
 
 use super::{Call, milliseconds, resolve};
-use crate::analysis::internal_name;
 use crate::error::{fail, unsupported};
+use crate::inspect::internal_name;
 use crate::stream::{Domain, SessionTable, WINDOW_COLUMNS, WindowTable, plan_of};
 
 impl Call {

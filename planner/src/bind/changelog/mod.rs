@@ -1,0 +1,109 @@
+//! Tables whose lines are changes.
+
+use datafusion::common::Column;
+use datafusion::common::tree_node::TreeNode;
+use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
+use datafusion::logical_expr::{
+    Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, ident, lit,
+};
+use rainstorm_engine::connector::filesystem::ORDER_COLUMNS;
+use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
+
+mod sessions;
+mod windows;
+
+pub(super) use self::windows::fire_once;
+use crate::catalog::CatalogTable;
+use crate::inspect::internal_name;
+use crate::stream::{TopN, node_of};
+
+const COPIES: &str = "copies of the row";
+const AGE: &str = "age of the change";
+
+/// Returns the rows that stand after all changes: each as often as it has come and was not taken back.
+/// The order of the lines does not count, so they are read like those of any table, and a row that is taken
+/// back before it has come waits for that.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<LogicalPlanBuilder> {
+    let mut row: Vec<Expr> = lines.schema().iter().map(Expr::from).collect();
+    let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(0)]);
+    standing(lines, row, weight, functions)
+}
+
+/// Returns each row as often as the weights of its lines come to.
+fn standing(
+    lines: LogicalPlanBuilder,
+    row: Vec<Expr>,
+    weight: Expr,
+    functions: &Registry,
+) -> Result<LogicalPlanBuilder> {
+    let name = internal_name(COPIES, &[lines.schema()]);
+    let count = functions.udaf("sum")?.call(vec![weight]).alias(&name);
+    let copies = functions.udf("array_repeat")?.call(vec![lit(true), ident(&name)]);
+    lines
+        .aggregate(row.clone(), [count])?
+        .filter(ident(&name).gt(lit(0_i64)))?
+        .project(row.iter().cloned().chain([copies.alias(&name)]))?
+        .unnest_column(Column::new_unqualified(&name))?
+        .project(row)
+}
+
+/// Tells whether an aggregation is that of [`rows`].
+pub(crate) fn counts_copies(aggregate: &Aggregate) -> bool {
+    let is_weight =
+        |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(it) if it.name() == CHANGE_WEIGHT));
+    aggregate.aggr_expr.iter().any(|call| call.exists(is_weight).unwrap_or(false))
+}
+
+/// Tells whether a node is the one that makes rows of a table's lines, which Flink calls ChangelogNormalize.
+pub(crate) fn normalizes(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Aggregate(sum) => counts_copies(sum),
+        other => node_of::<TopN>(other).is_some_and(|top| reads_upserts(&top.input)),
+    }
+}
+
+/// Tells whether the rows of a plan are the lines of a table of upserts.
+fn reads_upserts(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::TableScan(scan) => {
+            CatalogTable::definition_of(&scan.source).is_some_and(|table| table.has_upserts())
+        }
+        LogicalPlan::Projection(_) | LogicalPlan::Filter(_) => reads_upserts(plan.inputs()[0]),
+        _ => false,
+    }
+}
+
+/// Returns the rows that stand after all upserts: the last line of each key, unless it is a deletion. Lines say where
+/// they stand, so they too may be read in any order.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn last_rows(
+    lines: LogicalPlanBuilder,
+    key: &[String],
+    functions: &Registry,
+) -> Result<LogicalPlanBuilder> {
+    let mut row: Vec<Expr> = lines.schema().iter().map(Expr::from).collect();
+    let order =
+        row.split_off(row.len() - ORDER_COLUMNS.len()).into_iter().map(|it| it.sort(false, false));
+    let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(0)]);
+    let age = functions
+        .udwf("row_number")?
+        .call(Vec::new())
+        .partition_by(key.iter().map(ident).collect())
+        .order_by(order.collect())
+        .build()?;
+    let name = internal_name(AGE, &[lines.schema()]);
+    lines
+        .window([age.alias(&name)])?
+        .filter(ident(&name).eq(lit(1_i64)).and(weight.gt(lit(0_i64))))?
+        .project(row)
+}
+
+fn columns(plan: &LogicalPlan) -> Vec<Expr> {
+    plan.schema().iter().map(Expr::from).collect()
+}

@@ -1,0 +1,356 @@
+//! GROUP BY: per window where the windows are among the keys, else without end.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{FieldRef, IntervalMonthDayNano, SchemaRef};
+use datafusion::common::{DFSchemaRef, ScalarValue, internal_err};
+use datafusion::error::Result;
+use datafusion::functions_aggregate::count::count_udaf;
+use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment};
+use datafusion::logical_expr::{Aggregate, Expr, Operator};
+use datafusion::physical_expr::expressions::{Column, binary, lit};
+use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
+use rainstorm_engine::function::{CHANGE_WEIGHT, aggregate_name};
+use rainstorm_engine::graph::{
+    AggregateCall, ChangelogMode, GroupAggregateSpec, OperatorSpec, WindowAggregateSpec, WindowSpec,
+};
+use rainstorm_engine::wording::with_sql_types;
+
+use crate::lower::expr::{columns_of, renumber};
+use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
+use crate::lower::relation::{Layout, Place, Relation, field_of, window_fields};
+use crate::lower::{Lowering, Share};
+use crate::rewrite::filtered;
+use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
+use crate::subquery::scalar::gathers_value;
+
+/// The input of an aggregate, laid out for it.
+struct Prepared {
+    input: Relation,
+    keys: Vec<usize>,
+    calls: Vec<AggregateCall>,
+    window: Option<WindowSpec>,
+}
+
+impl Lowering<'_> {
+    pub(in crate::lower) fn aggregate(
+        &mut self,
+        aggregate: &Aggregate,
+        node: &Derived<'_>,
+        below: &Derived<'_>,
+    ) -> Result<Relation> {
+        let is_replaced =
+            gathers_value(aggregate) && below.properties.changes == ChangelogMode::Retract;
+        let mut input = if is_replaced { self.lower_in_order(below)? } else { self.lower(below)? };
+        let schema = aggregate.input.schema();
+        let groups: Vec<&Expr> = aggregate.group_expr.iter().map(unaliased).collect();
+        let window = GroupWindow::of(aggregate, &below.properties);
+        let is_key =
+            |index: usize| window.as_ref().is_none_or(|window| window.parts[index].is_none());
+        let keys = (0..groups.len()).filter(|index| is_key(*index)).map(|index| groups[index]);
+        for expr in keys.chain(&aggregate.aggr_expr) {
+            if input.reads_pending(expr, schema)? {
+                input = input.assign_windows(&mut self.flow)?;
+            }
+        }
+        let is_pending = |window: &GroupWindow| {
+            WindowPart::ALL.into_iter().any(|part| {
+                let column = below.properties.window_column(part, window.window);
+                column.is_some_and(|column| input.node_column(column).is_none())
+            })
+        };
+        if !window.as_ref().is_some_and(is_pending) {
+            input = input.assign_windows(&mut self.flow)?;
+        }
+        self.check_calls(aggregate, &below.properties)?;
+        let prepared =
+            self.prepare(aggregate, input, &below.properties, &groups, window.as_ref())?;
+        match window {
+            Some(window) => self.window_aggregate(&window, prepared),
+            None => self.group_aggregate(prepared, node, below),
+        }
+    }
+
+    /// Lowers a plan with one task for each operator, so that no row overtakes the retraction of the one that it replaces.
+    fn lower_in_order(&mut self, node: &Derived<'_>) -> Result<Relation> {
+        let above = std::mem::replace(&mut self.flow.in_order, true);
+        let lowered = self.lower(node);
+        self.flow.in_order = above;
+        lowered
+    }
+
+    /// Refuses rows taken back, or out of order, where they cannot be.
+    fn check_calls(&self, aggregate: &Aggregate, input: &Properties) -> Result<()> {
+        const BY_ARRAY: &str = "take an element of ARRAY_AGG(… ORDER BY …)";
+        for expr in &aggregate.aggr_expr {
+            let call = call_of(expr)?;
+            let name = aggregate_name(call.func.name());
+            let help = match name {
+                // Its accumulator takes rows to be in that order already.
+                "nth_value" if !call.params.order_by.is_empty() => {
+                    return self.unsupported("NTH_VALUE with ORDER BY over streams", BY_ARRAY);
+                }
+                _ if input.changes == ChangelogMode::AppendOnly => continue,
+                "count" | "sum" | "avg" | "min" | "max" => continue,
+                "first_value" | "last_value" if call.params.order_by.is_empty() => {
+                    "updated rows have no order: write ORDER BY behind the argument"
+                }
+                "nth_value" => BY_ARRAY,
+                // Batch computes once what may be computed anew at each flush here.
+                _ if self.share == Share::Best => "",
+                _ => continue,
+            };
+            return self
+                .unsupported(format!("{} over an updating input", name.to_uppercase()), help);
+        }
+        Ok(())
+    }
+
+    /// Lays the input out: keys, what the aggregates read, the window's time.
+    fn prepare(
+        &mut self,
+        aggregate: &Aggregate,
+        input: Relation,
+        known: &Properties,
+        groups: &[&Expr],
+        window: Option<&GroupWindow>,
+    ) -> Result<Prepared> {
+        let logical = aggregate.input.schema();
+        let schema = Arc::clone(input.schema(&self.flow)?);
+        let mut layout = Layout::default();
+        let mut keys = Vec::new();
+        for (index, expr) in groups.iter().enumerate() {
+            if window.is_some_and(|window| window.parts[index].is_some()) {
+                continue;
+            }
+            let key = input.expr(&self.flow, expr, logical)?;
+            let field = match key.downcast_ref::<Column>() {
+                Some(column) => Arc::clone(&schema.fields()[column.index()]),
+                None => field_of(aggregate.schema.field(index).name(), &key, &schema)?,
+            };
+            keys.push(layout.add(&key, &field));
+        }
+        let mut calls = Vec::new();
+        for (index, expr) in aggregate.aggr_expr.iter().enumerate() {
+            let output = Arc::clone(&aggregate.schema.fields()[groups.len() + index]);
+            calls.push(self.call(call_of(expr)?, output, &input, logical)?);
+        }
+        for call in &calls {
+            for column in columns_of(exprs_of(call)) {
+                layout.keep(column, &schema);
+            }
+        }
+        let window = match window {
+            None => None,
+            Some(window) => Some(window_spec(window, &input, known, &mut layout, &schema)?),
+        };
+        // Without columns there would be nothing to count.
+        if layout.outputs.is_empty() && !schema.fields().is_empty() {
+            layout.keep(0, &schema);
+        }
+        let mut input = input;
+        if layout.is_identity(&schema) {
+            return Ok(Prepared { input, keys, calls, window });
+        }
+        let calls = calls.into_iter().map(|call| moved(call, &layout)).collect::<Result<_>>()?;
+        input.nodes = input.project(&mut self.flow, &layout.outputs);
+        Ok(Prepared { input, keys, calls, window })
+    }
+
+    pub(in crate::lower) fn call(
+        &self,
+        call: &AggregateFunction,
+        output: FieldRef,
+        input: &Relation,
+        schema: &DFSchemaRef,
+    ) -> Result<AggregateCall> {
+        let params = &call.params;
+        let expr = |expr: &Expr| input.expr(&self.flow, expr, schema);
+        let arg = |arg: &Expr| expr(&filtered(arg.clone(), params.filter.as_deref(), schema));
+        Ok(AggregateCall {
+            function: Arc::clone(&call.func),
+            args: params.args.iter().map(arg).collect::<Result<_>>()?,
+            filter: params.filter.as_deref().map(expr).transpose()?,
+            distinct: params.distinct,
+            order_by: params
+                .order_by
+                .iter()
+                .map(|sort| {
+                    let options = arrow::compute::SortOptions {
+                        descending: !sort.asc,
+                        nulls_first: sort.nulls_first,
+                    };
+                    Ok(PhysicalSortExpr { expr: expr(&sort.expr)?, options })
+                })
+                .collect::<Result<_>>()?,
+            ignore_nulls: params.null_treatment == Some(NullTreatment::IgnoreNulls),
+            output,
+        })
+    }
+
+    fn window_aggregate(&mut self, window: &GroupWindow, prepared: Prepared) -> Result<Relation> {
+        let Prepared { input, keys, calls, window: spec } = prepared;
+        let Some(spec) = spec else { return internal_err!("a window aggregate without window") };
+        let (key_count, first) = (keys.len(), keys.len() + calls.len());
+        let mut keys_before = 0..;
+        let groups = window.parts.iter().map(|part| match *part {
+            Some(part) => Place::Node(first + part as usize),
+            None => Place::Node(keys_before.next().unwrap_or_default()),
+        });
+        let calls_at = (key_count..first).map(Place::Node);
+        let columns = groups.collect::<Vec<_>>().into_iter().chain(calls_at).collect();
+        let spec = OperatorSpec::WindowAggregate(WindowAggregateSpec {
+            window: spec,
+            keys: keys.clone(),
+            aggregates: calls.clone(),
+        });
+        let node =
+            self.keyed(&input, spec, keys, &calls, &window_fields(), ChangelogMode::AppendOnly)?;
+        Ok(Relation { nodes: vec![node], columns, pending: None })
+    }
+
+    fn group_aggregate(
+        &mut self,
+        prepared: Prepared,
+        node: &Derived<'_>,
+        below: &Derived<'_>,
+    ) -> Result<Relation> {
+        let Prepared { input, keys, mut calls, .. } = prepared;
+        let weights = take_weights(&mut calls);
+        let columns = keys.len() + calls.len();
+        let emit = emission(keys.len(), calls.len(), &below.properties, self.results);
+        let ttl = StateTtl::of(below.plan).or(self.longer_ttl);
+        if !node.properties.bounded && ttl.or(self.settings.state_ttl).is_none() && !keys.is_empty()
+        {
+            let schema = input.schema(&self.flow)?;
+            let names: Vec<&str> =
+                keys.iter().map(|key| schema.field(*key).name().as_str()).collect();
+            self.warn(format!(
+                "GroupAggregate by {} keeps every key for ever; set 'table.exec.state.ttl' to drop \
+                 those not seen for long",
+                with_sql_types(&names.join(", "))
+            ));
+        }
+        let spec = OperatorSpec::GroupAggregate(GroupAggregateSpec {
+            keys: keys.clone(),
+            aggregates: calls.clone(),
+            input: if weights.is_some() {
+                ChangelogMode::Retract
+            } else {
+                below.properties.changes
+            },
+            emit,
+            ttl,
+            weights,
+        });
+        let node = self.keyed(&input, spec, keys, &calls, &[], node.properties.changes)?;
+        Ok(Relation::of_node(node, columns))
+    }
+
+    /// Adds an operator that keeps state by keys. Its columns are the keys, then the calls', then
+    /// `more`.
+    fn keyed(
+        &mut self,
+        input: &Relation,
+        spec: OperatorSpec,
+        keys: Vec<usize>,
+        calls: &[AggregateCall],
+        more: &[FieldRef],
+        changelog: ChangelogMode,
+    ) -> Result<crate::lower::FlowId> {
+        let schema = input.schema(&self.flow)?;
+        let key_fields = keys.iter().map(|key| Arc::clone(&schema.fields()[*key]));
+        let call_fields = calls.iter().map(|call| Arc::clone(&call.output));
+        let fields = key_fields.chain(call_fields).chain(more.iter().cloned()).collect();
+        let own_keys = (0..keys.len()).collect::<Vec<_>>();
+        let partitioned = (!keys.is_empty()).then_some(own_keys);
+        let parallelism = self.tasks_for(&keys);
+        let distribution =
+            if keys.is_empty() { Distribution::Single } else { Distribution::Keys(keys) };
+        Ok(self.flow.add(FlowNode {
+            kind: FlowKind::Operator(spec),
+            ports: vec![Port { from: input.nodes.clone(), distribution }],
+            schema: schema_of(fields),
+            changelog,
+            parallelism,
+            partitioned,
+        }))
+    }
+}
+
+/// Makes a count of the sum of a changelog's weights, and returns these: a row that has come and gone is forgotten then.
+fn take_weights(calls: &mut [AggregateCall]) -> Option<Arc<dyn PhysicalExpr>> {
+    let [call] = calls else { return None };
+    let weights = call.args.pop_if(|arg| {
+        arg.downcast_ref::<ScalarFunctionExpr>().is_some_and(|it| it.name() == CHANGE_WEIGHT)
+    })?;
+    call.function = count_udaf();
+    Some(weights)
+}
+
+fn call_of(expr: &Expr) -> Result<&AggregateFunction> {
+    match unaliased(expr) {
+        Expr::AggregateFunction(call) => Ok(call),
+        other => internal_err!("{other} is no aggregate"),
+    }
+}
+
+fn exprs_of(call: &AggregateCall) -> impl Iterator<Item = &Arc<dyn PhysicalExpr>> {
+    let order_by = call.order_by.iter().map(|sort| &sort.expr);
+    call.args.iter().chain(&call.filter).chain(order_by)
+}
+
+/// Moves a call's columns to where a layout has them.
+fn moved(call: AggregateCall, layout: &Layout) -> Result<AggregateCall> {
+    let moved = |expr: Arc<dyn PhysicalExpr>| {
+        renumber(expr, |index| {
+            let place = layout.place(index)?;
+            Some((layout.outputs[place].1.name().clone(), place))
+        })
+    };
+    Ok(AggregateCall {
+        args: call.args.into_iter().map(moved).collect::<Result<_>>()?,
+        filter: call.filter.map(moved).transpose()?,
+        order_by: call
+            .order_by
+            .into_iter()
+            .map(|sort| Ok(PhysicalSortExpr { expr: moved(sort.expr)?, options: sort.options }))
+            .collect::<Result<_>>()?,
+        ..call
+    })
+}
+
+/// Lays out what tells of each row its window.
+fn window_spec(
+    group: &GroupWindow,
+    input: &Relation,
+    known: &Properties,
+    layout: &mut Layout,
+    schema: &SchemaRef,
+) -> Result<WindowSpec> {
+    if let Some(pending) = input.pending {
+        return Ok(pending.spec(pending.time.map(|time| layout.keep(time, schema))));
+    }
+    let find = |part| {
+        let column = known.window_column(part, group.window)?;
+        Some((part, input.node_column(column)?))
+    };
+    let Some(named) = WindowPart::ALL.into_iter().find_map(find) else {
+        return internal_err!("a window of which no column is left");
+    };
+    let mut place = |part| match (find(part), group.window.kind.length_ms()) {
+        (Some((_, column)), _) => Ok(layout.keep(column, schema)),
+        (None, Some(length_ms)) => {
+            let (of, column) = named;
+            let distance_ms = part.after_start_ms(length_ms) - of.after_start_ms(length_ms);
+            let distance = IntervalMonthDayNano::new(0, 0, distance_ms * 1_000_000);
+            let distance = ScalarValue::IntervalMonthDayNano(Some(distance));
+            let column = Column::new(schema.field(column).name(), column);
+            let end = binary(Arc::new(column), Operator::Plus, lit(distance), schema)?;
+            let field = field_of("end of window", &end, schema)?;
+            Ok(layout.add(&end, &field))
+        }
+        (None, None) => internal_err!("a window of any length of which one end is not known"),
+    };
+    Ok(WindowSpec::Attached { start: place(WindowPart::Start)?, end: place(WindowPart::End)? })
+}

@@ -1,0 +1,424 @@
+//! Joins: on the window, within an interval of time, of all rows, or against a bounded table.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
+use datafusion::common::{DFSchemaRef, JoinType, NullEquality, internal_err};
+use datafusion::error::Result;
+use datafusion::logical_expr::utils::conjunction;
+use datafusion::logical_expr::{Expr, Join};
+use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_engine::graph::{
+    ChangelogJoinSpec, ChangelogMode, Horizon, IntervalJoinSpec, LookupJoinSpec, OperatorSpec,
+    WindowJoinSpec,
+};
+use rainstorm_engine::wording::with_sql_types;
+
+use super::join_names::join_sql;
+use crate::lower::expr::renumber;
+use crate::lower::flow::{Distribution, Flow, FlowKind, FlowNode, Port, schema_of};
+use crate::lower::relation::{Place, Relation, field_of};
+use crate::lower::{Lowering, Share};
+use crate::stream::{
+    Bounds, Derived, JoinMethod, StateTtl, WindowPairs, WindowPart, conditions, unaliased,
+};
+
+/// Both sides of a join, with nothing in them that the join does not need.
+struct Sides {
+    left: Relation,
+    right: Relation,
+    /// Equal columns of the nodes, as (left, right).
+    on: Vec<(usize, usize)>,
+}
+
+impl Lowering<'_> {
+    pub(in crate::lower) fn join(
+        &mut self,
+        join: &Join,
+        node: &Derived<'_>,
+        [left, right]: [&Derived<'_>; 2],
+    ) -> Result<Relation> {
+        let method = JoinMethod::of(join, &left.properties, &right.properties)?;
+        if matches!(method, JoinMethod::Lookup) {
+            if join.null_equality == NullEquality::NullEqualsNull {
+                return self.unsupported("IS NOT DISTINCT FROM with FOR SYSTEM_TIME AS OF", "");
+            }
+            let stream = self.lower(left)?;
+            let table = self.lookup_table(right)?;
+            return self.lookup_join(join, stream, table, left.properties.changes);
+        }
+        if join.join_type == JoinType::LeftMark && self.share == Share::Best {
+            // Batch does not keep the rows that are marked.
+            return self.unsupported(join_sql(join), "use a join");
+        }
+        let inputs = (self.lower(left)?, self.lower(right)?);
+        match method {
+            JoinMethod::Window(pairs) => self.window_join(join, [left, right], inputs, &pairs),
+            JoinMethod::Interval(bounds) => self.interval_join(join, inputs, bounds),
+            JoinMethod::Unbounded(horizon) => {
+                self.changelog_join(join, node, [left, right], inputs, horizon)
+            }
+            JoinMethod::Lookup => internal_err!("a lookup join of two streams"),
+        }
+    }
+
+    /// Lowers the table of a lookup join, past the node that marks it.
+    fn lookup_table(&mut self, right: &Derived<'_>) -> Result<Relation> {
+        if !right.properties.bounded {
+            return self.unsupported(
+                "FOR SYSTEM_TIME AS OF over an unbounded table",
+                "a lookup join reads its table to the end first",
+            );
+        }
+        if right.properties.changes == ChangelogMode::Retract {
+            return self.unsupported("FOR SYSTEM_TIME AS OF over an updating query", "");
+        }
+        self.lookups += 1;
+        let table = self.lower(right);
+        self.lookups -= 1;
+        table?.assign_windows(&mut self.flow)
+    }
+
+    /// Lays both sides out, with columns for what is compared. `leave_out` are equalities that
+    /// something else takes care of.
+    fn sides(
+        &mut self,
+        join: &Join,
+        left: Relation,
+        right: Relation,
+        leave_out: &[usize],
+    ) -> Result<Sides> {
+        let left = left.assign_windows(&mut self.flow)?;
+        let right = right.assign_windows(&mut self.flow)?;
+        let kept = join.on.iter().enumerate().filter(|(index, _)| !leave_out.contains(index));
+        let (left_exprs, right_exprs): (Vec<_>, Vec<_>) =
+            kept.map(|(_, (left, right))| (unaliased(left), unaliased(right))).unzip();
+        let left_keys = self.keys(&left, &left_exprs, join.left.schema())?;
+        let right_keys = self.keys(&right, &right_exprs, join.right.schema())?;
+        let (left, left_on) = left.compact(&mut self.flow, &left_keys)?;
+        let (right, right_on) = right.compact(&mut self.flow, &right_keys)?;
+        let (left, right) = (self.with_a_column(left)?, self.with_a_column(right)?);
+        Ok(Sides { left, right, on: left_on.into_iter().zip(right_on).collect() })
+    }
+
+    /// Gives rows of which only the number counts something to be counted by on their way.
+    fn with_a_column(&mut self, mut side: Relation) -> Result<Relation> {
+        let schema = Arc::clone(side.schema(&self.flow)?);
+        if schema.fields().is_empty() {
+            let one = datafusion::physical_expr::expressions::lit(true);
+            let field = field_of("row", &one, &schema)?;
+            side.nodes = side.project(&mut self.flow, &[(one, field)]);
+        }
+        Ok(side)
+    }
+
+    fn keys(
+        &self,
+        side: &Relation,
+        exprs: &[&Expr],
+        schema: &DFSchemaRef,
+    ) -> Result<Vec<(Arc<dyn PhysicalExpr>, FieldRef)>> {
+        let nodes = side.schema(&self.flow)?;
+        let key = |expr: &&Expr| {
+            let key = side.expr(&self.flow, expr, schema)?;
+            let field = match expr {
+                Expr::Column(column) => {
+                    let place = side.node_column(schema.index_of_column(column)?);
+                    Arc::clone(&nodes.fields()[place.unwrap_or_default()])
+                }
+                other => field_of(&other.schema_name().to_string(), &key, nodes)?,
+            };
+            Ok((key, field))
+        };
+        exprs.iter().map(key).collect()
+    }
+
+    /// Makes a join's condition one over the left nodes' columns and then the right ones'.
+    fn condition(
+        &self,
+        join: &Join,
+        sides: &Sides,
+        conditions: Vec<Expr>,
+    ) -> Result<Option<Arc<dyn PhysicalExpr>>> {
+        let Some(condition) = conjunction(conditions) else { return Ok(None) };
+        let both = join.left.schema().join(join.right.schema())?;
+        let (left, right) = (sides.left.schema(&self.flow)?, sides.right.schema(&self.flow)?);
+        let left_columns = join.left.schema().fields().len();
+        renumber(crate::lower::expr::condition(&condition, &both)?, |column| {
+            if column < left_columns {
+                let index = sides.left.node_column(column)?;
+                Some((left.field(index).name().clone(), index))
+            } else {
+                let index = sides.right.node_column(column - left_columns)?;
+                Some((right.field(index).name().clone(), left.fields().len() + index))
+            }
+        })
+        .map(Some)
+    }
+
+    fn window_join(
+        &mut self,
+        join: &Join,
+        known: [&Derived<'_>; 2],
+        (left, right): (Relation, Relation),
+        pairs: &WindowPairs,
+    ) -> Result<Relation> {
+        let sides = self.sides(join, left, right, &pairs.on)?;
+        let window_of = |side: &Relation, known: &Derived<'_>, window| {
+            let find = |part| side.node_column(known.properties.window_column(part, window)?);
+            Some((find(WindowPart::Start)?, find(WindowPart::End)?))
+        };
+        let windows = (
+            window_of(&sides.left, known[0], pairs.left),
+            window_of(&sides.right, known[1], pairs.right),
+        );
+        let (Some(left_window), Some(right_window)) = windows else {
+            return self.unsupported(
+                "a window join on one end of the window only",
+                "select window_start and window_end of both sides and compare both",
+            );
+        };
+        let filter = self.condition(join, &sides, conditions(join))?;
+        let spec = OperatorSpec::WindowJoin(WindowJoinSpec {
+            join_type: join.join_type,
+            on: sides.on.clone(),
+            left_window,
+            right_window,
+            filter,
+        });
+        self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly)
+    }
+
+    fn interval_join(
+        &mut self,
+        join: &Join,
+        (left, right): (Relation, Relation),
+        bounds: Bounds,
+    ) -> Result<Relation> {
+        let Bounds { left_time, right_time, lower_ms, upper_ms, rest } = bounds;
+        let sides = self.sides(join, left, right, &[])?;
+        let filter = self.condition(join, &sides, rest)?;
+        let place = |side: &Relation, column| side.node_column(column).unwrap_or_default();
+        let spec = OperatorSpec::IntervalJoin(IntervalJoinSpec {
+            join_type: join.join_type,
+            on: sides.on.clone(),
+            left_time: place(&sides.left, left_time),
+            right_time: place(&sides.right, right_time),
+            lower_ms,
+            upper_ms,
+            filter,
+        });
+        self.add_join(spec, join.join_type, &sides, ChangelogMode::AppendOnly)
+    }
+
+    fn changelog_join(
+        &mut self,
+        join: &Join,
+        node: &Derived<'_>,
+        known: [&Derived<'_>; 2],
+        (left, right): (Relation, Relation),
+        horizon: Option<Horizon>,
+    ) -> Result<Relation> {
+        let sides = self.sides(join, left, right, &[])?;
+        let horizon = horizon.and_then(|it| {
+            let times =
+                [sides.left.node_column(it.times[0])?, sides.right.node_column(it.times[1])?];
+            Some(Horizon { times, ..it })
+        });
+        let filter = self.condition(join, &sides, conditions(join))?;
+        let inputs = known.map(|side| side.properties.changes);
+        let spec = ChangelogJoinSpec {
+            join_type: join.join_type,
+            on: sides.on.clone(),
+            equal_nulls: join.null_equality == NullEquality::NullEqualsNull,
+            filter,
+            inputs,
+            ttl: known.map(|side| StateTtl::of(side.plan).or(self.longer_ttl)),
+            horizon,
+        };
+        self.warn_of_state(&spec, known, &sides)?;
+        self.add_join(
+            OperatorSpec::ChangelogJoin(spec),
+            join.join_type,
+            &sides,
+            node.properties.changes,
+        )
+    }
+
+    /// Warns of rows that are kept for ever. Those that are never taken back are not once the other side
+    /// has ended.
+    fn warn_of_state(
+        &mut self,
+        spec: &ChangelogJoinSpec,
+        known: [&Derived<'_>; 2],
+        sides: &Sides,
+    ) -> Result<()> {
+        let is_one_row =
+            |side: &&Derived<'_>| side.properties.upsert_keys.iter().any(Vec::is_empty);
+        let is_endless = known.iter().any(|side| !side.properties.bounded);
+        if spec.on.is_empty() && is_endless && !known.iter().any(is_one_row) {
+            self.warn("a join without an equality multiplies: each row meets all of the other side, in one task".to_owned());
+        }
+        let grows = |side: usize| {
+            let (own, other) = (&known[side].properties, &known[1 - side].properties);
+            spec.ttl[side].is_none()
+                && spec.horizon.is_none_or(|horizon| horizon.side != side)
+                && !own.bounded
+                && (!other.bounded || own.changes == ChangelogMode::Retract)
+        };
+        let which = match (grows(0), grows(1)) {
+            _ if self.settings.state_ttl.is_some() => return Ok(()),
+            (false, false) => return Ok(()),
+            (true, true) => "both sides",
+            (true, false) => "its left side",
+            (false, true) => "its right side",
+        };
+        let (left, right) = (sides.left.schema(&self.flow)?, sides.right.schema(&self.flow)?);
+        let equal = spec.on.iter().map(|(one, other)| {
+            format!("{} = {}", left.field(*one).name(), right.field(*other).name())
+        });
+        let on = if spec.on.is_empty() {
+            "without an equality".to_owned()
+        } else {
+            format!("on {}", equal.collect::<Vec<_>>().join(" AND "))
+        };
+        self.warn(format!(
+            "ChangelogJoin {} keeps every row of {which} for ever; set 'table.exec.state.ttl' to drop \
+             those that came long ago",
+            with_sql_types(&on)
+        ));
+        Ok(())
+    }
+
+    fn lookup_join(
+        &mut self,
+        join: &Join,
+        left: Relation,
+        right: Relation,
+        changelog: ChangelogMode,
+    ) -> Result<Relation> {
+        if !matches!(join.join_type, JoinType::Inner | JoinType::Left) {
+            return self.unsupported(
+                format!("{} FOR SYSTEM_TIME AS OF", join_sql(join)),
+                "use JOIN or LEFT JOIN",
+            );
+        }
+        let sides = self.sides(join, left, right, &[])?;
+        let filter = self.condition(join, &sides, conditions(join))?;
+        let spec = OperatorSpec::LookupJoin(LookupJoinSpec {
+            join_type: join.join_type,
+            on: sides.on.clone(),
+            filter,
+        });
+        let Sides { left, right, .. } = &sides;
+        let mut partitions =
+            left.nodes.iter().map(|node| self.flow.node(*node).partitioned.clone());
+        let partitioned = if left.nodes.len() == 1 { partitions.next().flatten() } else { None };
+        let node = FlowNode {
+            kind: FlowKind::Operator(spec),
+            ports: vec![
+                Port { from: left.nodes.clone(), distribution: Distribution::Forward },
+                Port { from: right.nodes.clone(), distribution: Distribution::Broadcast },
+            ],
+            schema: joined_schema(
+                left.schema(&self.flow)?,
+                right.schema(&self.flow)?,
+                join.join_type,
+            ),
+            changelog,
+            parallelism: left.parallelism(&self.flow),
+            partitioned,
+        };
+        let columns = joined_columns(&sides, join.join_type, &self.flow)?;
+        Ok(Relation { nodes: vec![self.flow.add(node)], columns, pending: None })
+    }
+
+    fn add_join(
+        &mut self,
+        spec: OperatorSpec,
+        join_type: JoinType,
+        sides: &Sides,
+        changelog: ChangelogMode,
+    ) -> Result<Relation> {
+        let Sides { left, right, on } = sides;
+        let (left_keys, right_keys): (Vec<_>, Vec<_>) = on.iter().copied().unzip();
+        let keyed = !on.is_empty();
+        let distribution =
+            |keys| if keyed { Distribution::Keys(keys) } else { Distribution::Single };
+        // Unmatched rows of the right side have no left keys.
+        let keeps_keys = !matches!(
+            join_type,
+            JoinType::Right | JoinType::Full | JoinType::RightSemi | JoinType::RightAnti
+        );
+        let node = FlowNode {
+            kind: FlowKind::Operator(spec),
+            ports: vec![
+                Port { from: left.nodes.clone(), distribution: distribution(left_keys.clone()) },
+                Port { from: right.nodes.clone(), distribution: distribution(right_keys) },
+            ],
+            schema: joined_schema(left.schema(&self.flow)?, right.schema(&self.flow)?, join_type),
+            changelog,
+            parallelism: self.tasks_for(&sides.on),
+            partitioned: (keyed && keeps_keys).then_some(left_keys),
+        };
+        let columns = joined_columns(sides, join_type, &self.flow)?;
+        Ok(Relation { nodes: vec![self.flow.add(node)], columns, pending: None })
+    }
+}
+
+/// Tells whether a join's output has the left and the right columns.
+fn outputs(join_type: JoinType) -> (bool, bool) {
+    match join_type {
+        JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => (true, false),
+        JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => (false, true),
+        JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full => (true, true),
+    }
+}
+
+fn fills_left_with_nulls(join_type: JoinType) -> bool {
+    matches!(join_type, JoinType::Right | JoinType::Full)
+}
+
+fn fills_right_with_nulls(join_type: JoinType) -> bool {
+    matches!(join_type, JoinType::Left | JoinType::Full)
+}
+
+fn joined_schema(left: &SchemaRef, right: &SchemaRef, join_type: JoinType) -> SchemaRef {
+    let side = |schema: &SchemaRef, output: bool, nulls: bool| -> Vec<FieldRef> {
+        let fields = schema.fields().iter().filter(|_| output);
+        fields
+            .map(|field| {
+                let nullable = nulls || field.is_nullable();
+                Arc::new(field.as_ref().clone().with_nullable(nullable))
+            })
+            .collect()
+    };
+    let (has_left, has_right) = outputs(join_type);
+    let mut fields = side(left, has_left, fills_left_with_nulls(join_type));
+    fields.extend(side(right, has_right, fills_right_with_nulls(join_type)));
+    if join_type == JoinType::LeftMark {
+        fields.push(Arc::new(Field::new("mark", DataType::Boolean, false)));
+    }
+    schema_of(fields)
+}
+
+/// Returns the columns of a join's output.
+fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec<Place>> {
+    let (has_left, has_right) = outputs(join_type);
+    let shift = if has_left { sides.left.schema(flow)?.fields().len() } else { 0 };
+    let shifted = |column: &Place| match *column {
+        Place::Node(index) => Place::Node(index + shift),
+        window @ Place::Window(_) => window,
+    };
+    let mut columns = Vec::new();
+    if has_left {
+        columns.extend(&sides.left.columns);
+    }
+    if has_right {
+        columns.extend(sides.right.columns.iter().map(shifted));
+    }
+    if join_type == JoinType::LeftMark {
+        columns.push(Place::Node(shift));
+    }
+    Ok(columns)
+}

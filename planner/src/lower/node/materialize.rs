@@ -1,0 +1,105 @@
+//! What a row gets once: volatile values over updates, and its place in the order of arrival.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, DFSchemaRef};
+use datafusion::error::Result;
+use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
+use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_engine::graph::{ChangelogMode, MaterializeSpec, OperatorSpec};
+
+use crate::inspect::internal_name;
+use crate::lower::Lowering;
+use crate::lower::relation::{Relation, field_of};
+use crate::stream::Derived;
+
+impl Lowering<'_> {
+    /// Appends values to rows. Returns also the nodes' column that has the order of arrival.
+    pub(in crate::lower) fn materialize(
+        &mut self,
+        input: Relation,
+        keys: &[usize],
+        values: Vec<Arc<dyn PhysicalExpr>>,
+        changes: ChangelogMode,
+    ) -> Result<(Relation, usize)> {
+        let schema = input.schema(&self.flow)?;
+        let added = values
+            .iter()
+            .enumerate()
+            .map(|(place, value)| field_of(&name_of(place), value, schema));
+        let mut added = added.collect::<Result<Vec<_>>>()?;
+        let arrival = schema.fields().len() + added.len();
+        added.push(Arc::new(Field::new("arrival", DataType::Int64, false)));
+        let spec = OperatorSpec::Materialize(MaterializeSpec {
+            keys: keys.to_vec(),
+            values,
+            input: changes,
+        });
+        let mut output = self.append_by_keys(input, keys, spec, &added, changes)?;
+        output.columns.pop();
+        Ok((output, arrival))
+    }
+
+    /// Lowers the input of expressions. Where it takes rows back, their volatile parts become further columns of it.
+    /// Returns with it a plan of these columns.
+    pub(in crate::lower) fn input_of(
+        &mut self,
+        exprs: &mut [Expr],
+        below: &Derived<'_>,
+    ) -> Result<(Relation, Arc<LogicalPlan>)> {
+        let (mut input, mut schema) = (self.lower(below)?, DFSchemaRef::clone(below.plan.schema()));
+        if below.properties.changes == ChangelogMode::Retract && exprs.iter().any(Expr::is_volatile)
+        {
+            input = input.compact(&mut self.flow, &[])?.0;
+            let values = take_volatile(exprs, &schema)?
+                .into_iter()
+                .map(|part| input.expr(&self.flow, &part, &schema));
+            let values = values.collect::<Result<Vec<_>>>()?;
+            let columns = input.schema(&self.flow)?.fields().len();
+            // The changes of one row keep their order.
+            let keys: Vec<usize> = match below.properties.upsert_keys.first() {
+                Some(key) => key.iter().filter_map(|column| input.node_column(*column)).collect(),
+                None => (0..columns).collect(),
+            };
+            let (output, arrival) =
+                self.materialize(input, &keys, values, ChangelogMode::Retract)?;
+            let added = output.schema(&self.flow)?.fields()[columns..arrival].iter().enumerate();
+            let added =
+                added.map(|(at, it)| it.as_ref().clone().with_name(logical_name(at, &schema)));
+            let added = Schema::new(added.collect::<Vec<_>>());
+            (input, schema) = (output, Arc::new(schema.join(&DFSchema::try_from(added)?)?));
+        }
+        Ok((
+            input,
+            Arc::new(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema })),
+        ))
+    }
+}
+
+fn name_of(place: usize) -> String {
+    format!("kept value {}", place + 1)
+}
+
+/// Logical expressions find their columns by name, so this one must differ from those of the input.
+fn logical_name(place: usize, input: &DFSchema) -> String {
+    internal_name(name_of(place), &[input])
+}
+
+/// Puts columns in the place of volatile calls, and returns these.
+fn take_volatile(exprs: &mut [Expr], input: &DFSchema) -> Result<Vec<Expr>> {
+    let mut calls = Vec::new();
+    for expr in exprs {
+        let replaced = std::mem::take(expr).transform_down(|part| {
+            if !part.is_volatile_node() {
+                return Ok(Transformed::no(part));
+            }
+            let place = calls.iter().position(|known| *known == part).unwrap_or(calls.len());
+            calls.extend((place == calls.len()).then_some(part));
+            Ok(Transformed::yes(ident(logical_name(place, input))))
+        });
+        *expr = replaced?.data;
+    }
+    Ok(calls)
+}

@@ -1,0 +1,17 @@
+//! Lowering of each kind of plan node.
+
+pub(super) mod aggregate;
+pub(super) mod join;
+pub(super) mod join_names;
+pub(super) mod keyed;
+pub(super) mod materialize;
+pub(super) mod over;
+pub(super) mod scan;
+pub(super) mod session;
+pub(super) mod sink;
+pub(super) mod sort;
+pub(super) mod subquery;
+pub(super) mod top_n;
+pub(super) mod unnest;
+pub(super) mod upsert;
+pub(super) mod values;

@@ -1,0 +1,100 @@
+//! The first rows of each key.
+
+use std::sync::Arc;
+
+use arrow::datatypes::FieldRef;
+use datafusion::common::DFSchemaRef;
+use datafusion::error::Result;
+use datafusion::logical_expr::Expr;
+use datafusion::physical_expr::PhysicalExpr;
+use rainstorm_engine::graph::{ChangelogMode, Emit, OperatorSpec, TopNSpec};
+use rainstorm_engine::wording::with_sql_types;
+
+use super::keyed::Ordered;
+use crate::lower::Lowering;
+use crate::lower::relation::{Relation, field_of};
+use crate::stream::{Derived, State, TopN, unaliased};
+
+impl Lowering<'_> {
+    pub(in crate::lower) fn top_n(
+        &mut self,
+        top: &TopN,
+        node: &Derived<'_>,
+        below: &Derived<'_>,
+    ) -> Result<Relation> {
+        let Ordered { input, keys, order_by } = self.ordered(below, &top.keys, &top.order_by)?;
+        let changelog = node.properties.changes;
+        let spec = TopNSpec {
+            keys: keys.clone(),
+            order_by,
+            ranking: top.ranking,
+            offset: top.offset,
+            last: top.last,
+            numbered: top.number.is_some(),
+            input: below.properties.changes,
+            emit: if changelog == ChangelogMode::Retract { Emit::Changes } else { Emit::Final },
+            window: top.window(&below.properties).map(|(key, after_ms, _)| (keys[key], after_ms)),
+            expects_one: false,
+            ttl: self.longer_ttl,
+        };
+        self.warn_of_rows(&spec, node, &input)?;
+        self.append_by_keys(
+            input,
+            &keys,
+            OperatorSpec::TopN(spec),
+            top.number.as_slice(),
+            changelog,
+        )
+    }
+
+    /// Makes a column for what rows are divided or ordered by.
+    pub(in crate::lower) fn ordering_column(
+        &self,
+        input: &Relation,
+        schema: &DFSchemaRef,
+        expr: &Expr,
+    ) -> Result<(Arc<dyn PhysicalExpr>, FieldRef)> {
+        let nodes = input.schema(&self.flow)?;
+        let column = input.expr(&self.flow, expr, schema)?;
+        let field = match unaliased(expr) {
+            Expr::Column(column) => {
+                let place = input.node_column(schema.index_of_column(column)?);
+                Arc::clone(&nodes.fields()[place.unwrap_or_default()])
+            }
+            other => field_of(&other.schema_name().to_string(), &column, nodes)?,
+        };
+        Ok((column, field))
+    }
+
+    fn warn_of_rows(
+        &mut self,
+        spec: &TopNSpec,
+        node: &Derived<'_>,
+        input: &Relation,
+    ) -> Result<()> {
+        let is_short = node.properties.state == State::FirstRows;
+        if node.properties.bounded
+            || spec.window.is_some()
+            || self.settings.state_ttl.is_some()
+            || (is_short && spec.keys.is_empty())
+        {
+            return Ok(());
+        }
+        let schema = input.schema(&self.flow)?;
+        let names: Vec<&str> =
+            spec.keys.iter().map(|key| schema.field(*key).name().as_str()).collect();
+        let by = format!(" by {}", names.join(", "));
+        let what = if is_short { "the first rows of every key" } else { "every row" };
+        if names.is_empty() {
+            self.warn(
+                "TopN keeps every row for ever: any may be one of the first later".to_owned(),
+            );
+            return Ok(());
+        }
+        self.warn(format!(
+            "TopN{} keeps {what} for ever; set 'table.exec.state.ttl' to drop keys not seen for long",
+            with_sql_types(&by)
+        ));
+        Ok(())
+    }
+}

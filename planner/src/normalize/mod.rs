@@ -1,0 +1,8 @@
+//! Normalization of bound plans.
+
+pub(crate) mod chains;
+pub(crate) mod equality;
+pub(crate) mod grouping_sets;
+pub(crate) mod in_lists;
+pub(crate) mod nondeterministic;
+pub(crate) mod repeated_ctes;

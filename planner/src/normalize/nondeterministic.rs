@@ -1,0 +1,115 @@
+//! RANDOM and UUID within expressions become columns, so that each call has one value for a row.
+//!
+//! Rules copy operands as they like: BETWEEN becomes two comparisons, COALESCE a CASE, `FLOOR(x) = 3` a range. So does
+//! binding, where HAVING, QUALIFY or OVER name a column of SELECT. Each copy would draw its own value.
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ident};
+use rainstorm_engine::function::call_number;
+
+use crate::inspect::internal_name;
+use crate::stream::unaliased;
+use crate::visit::Rewrite;
+
+/// Has the calls of each node made in a projection below it.
+///
+/// # Errors
+/// None of its own.
+pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+    Ok(plan.rewrite_down(of_node)?.data)
+}
+
+/// Returns the calls in an expression, each as often as it stands there.
+pub(crate) fn draws(expr: &Expr) -> Vec<&Expr> {
+    let mut found = Vec::new();
+    // The visitor does not fail.
+    let _ = expr.apply(|part| {
+        let is_draw =
+            matches!(part, Expr::ScalarFunction(call) if call_number(&call.func).is_some());
+        found.extend(is_draw.then_some(part));
+        Ok(TreeNodeRecursion::Continue)
+    });
+    found
+}
+
+fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let calls = copied_calls(&plan);
+    if calls.is_empty() {
+        return Ok(Transformed::no(plan));
+    }
+    let schema = Arc::clone(plan.schema());
+    let (plan, _) = with_columns(plan, &calls)?;
+    Ok(Transformed::yes(if plan.schema().fields().len() == schema.fields().len() {
+        plan
+    } else {
+        LogicalPlan::Projection(Projection::new_from_schema(Arc::new(plan), schema))
+    }))
+}
+
+/// Returns the calls of a node that are, or may be, copied. A join has no one input in which they could be made.
+fn copied_calls(plan: &LogicalPlan) -> Vec<Expr> {
+    let (exprs, input): (&[Expr], _) = match plan {
+        LogicalPlan::Projection(select) => (&select.expr, &select.input),
+        LogicalPlan::Filter(filter) => (std::slice::from_ref(&filter.predicate), &filter.input),
+        LogicalPlan::Window(window) => (&window.window_expr, &window.input),
+        LogicalPlan::Aggregate(it) => (&plan.expressions(), &it.input),
+        LogicalPlan::Sort(it) => (&plan.expressions(), &it.input),
+        _ => return Vec::new(),
+    };
+    if matches!(&**input, LogicalPlan::EmptyRelation(rows) if !rows.produce_one_row) {
+        return Vec::new();
+    }
+    let below = calls_of_clauses(input);
+    let mut calls = Vec::new();
+    for expr in exprs.iter().filter(|expr| !matches!(expr, Expr::GroupingSet(_))) {
+        for call in draws(expr) {
+            if (call != unaliased(expr) || below.contains(&call)) && !calls.contains(call) {
+                calls.push(call.clone());
+            }
+        }
+    }
+    calls
+}
+
+/// Returns the calls of the filters and OVERs that a plan begins with.
+fn calls_of_clauses(plan: &LogicalPlan) -> Vec<&Expr> {
+    let (exprs, input) = match plan {
+        LogicalPlan::Filter(filter) => (std::slice::from_ref(&filter.predicate), &filter.input),
+        LogicalPlan::Window(window) => (&window.window_expr[..], &window.input),
+        _ => return Vec::new(),
+    };
+    exprs.iter().flat_map(draws).chain(calls_of_clauses(input)).collect()
+}
+
+/// Makes the calls below a node, and below those clauses that have some of them too. Returns the names of their columns.
+fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<(LogicalPlan, Vec<String>)> {
+    let mut names = Vec::new();
+    let plan = plan.map_children(|mut input| {
+        if calls_of_clauses(&input).into_iter().any(|call| calls.contains(call)) {
+            (input, names) = with_columns(input, calls)?;
+            return Ok(Transformed::yes(input));
+        }
+        let mut columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();
+        let name = |at| internal_name(format!("drawn value {at}"), &[input.schema()]);
+        names.extend((columns.len()..).take(calls.len()).map(name));
+        columns.extend(calls.iter().zip(&names).map(|(call, name)| call.clone().alias(name)));
+        Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, input.into())?)))
+    })?;
+    let preserver = NamePreserver::new(&plan.data);
+    let column = |part: Expr| match calls.iter().position(|call| *call == part) {
+        Some(place) => Ok(Transformed::yes(ident(&names[place]))),
+        None => Ok(Transformed::no(part)),
+    };
+    let plan = plan.data.map_expressions(|expr| {
+        if matches!(expr, Expr::GroupingSet(_)) {
+            return Ok(Transformed::no(expr));
+        }
+        let name = preserver.save(&expr);
+        Ok(expr.rewrite_up(column)?.update_data(|expr| name.restore(expr)))
+    })?;
+    Ok((plan.data.recompute_schema()?, names))
+}

@@ -1,0 +1,71 @@
+//! Queries of WITH that are used more than once and draw values by lot: each use draws its own.
+//!
+//! DataFusion copies such a query, its calls of RANDOM and UUID with their numbers, and equal ones would be
+//! computed once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF, SubqueryAlias};
+use rainstorm_engine::function::{call_number, called_again};
+
+/// Gives the calls of a query that is used again numbers of their own.
+///
+/// # Errors
+/// None of its own.
+pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut known = BTreeSet::new();
+    let changed = plan.transform_down_with_subqueries(|node| {
+        let LogicalPlan::SubqueryAlias(alias) = &node else { return Ok(Transformed::no(node)) };
+        let calls = calls(&alias.input)?;
+        let again: BTreeMap<u64, Arc<ScalarUDF>> = calls
+            .iter()
+            .filter(|(number, _)| known.contains(*number))
+            .filter_map(|(number, call)| Some((*number, called_again(call)?)))
+            .collect();
+        let changed = !again.is_empty();
+        let node = if changed { with_calls(alias, &again)? } else { node };
+        // What is below is this use's, whatever it is called there.
+        known.extend(calls.into_keys().filter(|number| !again.contains_key(number)));
+        Ok(Transformed::new(node, changed, TreeNodeRecursion::Jump))
+    })?;
+    Ok(changed.data)
+}
+
+/// Finds the calls of a query by their numbers.
+fn calls(query: &LogicalPlan) -> Result<BTreeMap<u64, Arc<ScalarUDF>>> {
+    let mut found = BTreeMap::new();
+    query.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| {
+            expr.apply(|part| {
+                if let Expr::ScalarFunction(call) = part
+                    && let Some(number) = call_number(&call.func)
+                {
+                    found.insert(number, Arc::clone(&call.func));
+                }
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    })?;
+    Ok(found)
+}
+
+fn with_calls(alias: &SubqueryAlias, again: &BTreeMap<u64, Arc<ScalarUDF>>) -> Result<LogicalPlan> {
+    let input = alias.input.as_ref().clone().transform_up_with_subqueries(|node| {
+        node.map_expressions(|expr| {
+            expr.transform_up(|mut part| {
+                let Expr::ScalarFunction(call) = &mut part else {
+                    return Ok(Transformed::no(part));
+                };
+                let other = call_number(&call.func).and_then(|number| again.get(&number));
+                let Some(other) = other else { return Ok(Transformed::no(part)) };
+                call.func = Arc::clone(other);
+                Ok(Transformed::yes(part))
+            })
+        })
+    })?;
+    let alias = SubqueryAlias::try_new(Arc::new(input.data), alias.alias.clone())?;
+    Ok(LogicalPlan::SubqueryAlias(alias))
+}

@@ -1,0 +1,145 @@
+//! Expansions that copy their operands: SQL functions, and `CEIL(time TO unit)`.
+//!
+//! Nesting them makes the syntax tree exponential. In a query, a call with large operands is left
+//! unexpanded; the binder expands it after it has replaced the operands with references.
+
+use std::ops::ControlFlow;
+
+use arrow::datatypes::DataType;
+use sqlparser::ast::{
+    CastKind, CeilFloorKind, DateTimeField, Expr, Function, Ident, ObjectNamePart, Spanned, Visit,
+    VisitorMut,
+};
+
+use super::functions::rewrite_rounding;
+use crate::catalog::FunctionDefinition;
+use crate::error::{SqlError, unsupported};
+use crate::parse::named_type;
+use crate::resolve::expression::{plain_arguments, with_fields};
+use crate::session::QueryContext;
+use crate::visit::{visit_expressions, visit_mut};
+
+/// Operands with more nodes than this are not copied in a query.
+const COPIED_NODES_MAX: usize = 1000;
+
+/// The most nodes that an expression may expand to.
+const EXPANDED_NODES_MAX: usize = 200_000;
+
+/// Tells whether an expression is of a kind that [`expansion`] expands.
+pub(crate) fn is_unexpanded(context: QueryContext<'_>, expr: &Expr) -> bool {
+    match expr {
+        Expr::Function(call) => definition_of(context, call).is_some(),
+        Expr::Ceil { field: CeilFloorKind::DateTimeField(field), .. } => {
+            *field != DateTimeField::NoDateTime
+        }
+        _ => false,
+    }
+}
+
+/// Returns the expansion of an expression that was left unexpanded.
+pub(crate) fn expansion(context: QueryContext<'_>, expr: &Expr) -> Option<Expr> {
+    let Expr::Function(call) = expr else { return rewrite_rounding(expr) };
+    Some(expanded_body(definition_of(context, call)?, &plain_arguments(&call.args)?))
+}
+
+pub(in crate::resolve) fn definition_of<'a>(
+    context: QueryContext<'a>,
+    call: &Function,
+) -> Option<&'a FunctionDefinition> {
+    let [ObjectNamePart::Identifier(name)] = call.name.0.as_slice() else { return None };
+    context.session.function(&name.value).map(AsRef::as_ref)
+}
+
+/// Tells whether the operands of an expression are too large to be copied in a query.
+pub(in crate::resolve) fn has_large_operands(expr: &Expr) -> bool {
+    nodes(expr) > COPIED_NODES_MAX
+}
+
+/// Returns the number of nodes that a call expands to, without expanding it.
+pub(in crate::resolve) fn expanded_nodes(
+    definition: &FunctionDefinition,
+    arguments: &[Expr],
+) -> usize {
+    let sizes: Vec<usize> = arguments.iter().map(nodes).collect();
+    let mut count = 0;
+    let _ = visit_expressions(&*definition.body, |part| {
+        count += parameter(definition, part).map_or(1, |(index, _)| sizes[index]);
+        ControlFlow::<()>::Continue(())
+    });
+    count
+}
+
+/// Refuses an expression that expands to too many nodes.
+///
+/// # Errors
+/// `Unsupported`, naming the limit.
+pub(in crate::resolve) fn check_nodes(
+    count: usize,
+    written: &impl Spanned,
+) -> Result<(), SqlError> {
+    if count <= EXPANDED_NODES_MAX {
+        return Ok(());
+    }
+    let message = format!(
+        "an expression that expands to more than {EXPANDED_NODES_MAX} terms is not supported"
+    );
+    Err(unsupported(written.span(), message).with_help("compute a part of it in a subquery"))
+}
+
+/// Counts the expressions in a tree.
+pub(in crate::resolve) fn nodes(tree: &impl Visit) -> usize {
+    let mut count = 0;
+    let _ = visit_expressions(tree, |_| {
+        count += 1;
+        ControlFlow::<()>::Continue(())
+    });
+    count
+}
+
+/// Returns the body of a function with arguments in place of its parameters.
+pub(in crate::resolve) fn expanded_body(
+    definition: &FunctionDefinition,
+    arguments: &[Expr],
+) -> Expr {
+    let mut body = (*definition.body).clone();
+    let _ = visit_mut(&mut body, &mut Substitution { definition, arguments });
+    cast(body, &definition.return_type)
+}
+
+/// Returns the index of the parameter that an expression names, and the fields that it selects.
+fn parameter<'a>(definition: &FunctionDefinition, expr: &'a Expr) -> Option<(usize, &'a [Ident])> {
+    let (first, fields) = match expr {
+        Expr::Identifier(name) => (name, &[][..]),
+        Expr::CompoundIdentifier(names) => names.split_first()?,
+        _ => return None,
+    };
+    Some((definition.args.iter().position(|(known, _)| *known == first.value)?, fields))
+}
+
+fn cast(expr: Expr, data_type: &DataType) -> Expr {
+    Expr::Cast {
+        kind: CastKind::Cast,
+        expr: Box::new(Expr::Nested(Box::new(expr))),
+        data_type: named_type(data_type),
+        array: false,
+        format: None,
+    }
+}
+
+/// Puts arguments in the place of a function's parameters.
+struct Substitution<'a> {
+    definition: &'a FunctionDefinition,
+    arguments: &'a [Expr],
+}
+
+impl VisitorMut for Substitution<'_> {
+    type Break = ();
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if let Some((index, fields)) = parameter(self.definition, expr) {
+            let argument = cast(self.arguments[index].clone(), &self.definition.args[index].1);
+            *expr = with_fields(argument, fields);
+        }
+        ControlFlow::Continue(())
+    }
+}

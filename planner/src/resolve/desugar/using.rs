@@ -1,0 +1,76 @@
+//! USING and NATURAL where a key is that of the right side, or of either.
+//!
+//! DataFusion always takes the left one. So such a join, and those after it, get an ON, and the keys' bare names are
+//! replaced by what they stand for.
+
+use sqlparser::ast::{BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Spanned, Value};
+use sqlparser::tokenizer::Span;
+
+use crate::error::{SqlError, SqlErrorCode};
+use crate::resolve::Resolver;
+use crate::resolve::relation::constraint;
+use crate::resolve::scope::Scope;
+use crate::resolve::star::{self, Shown};
+
+impl Resolver<'_> {
+    /// Returns the columns that `*` gives of a join whose constraint is resolved, and spells that out if need be.
+    pub(in crate::resolve) fn joined(
+        &mut self,
+        join: &mut Join,
+        left: Vec<Shown>,
+        right: Vec<Shown>,
+        scope: &mut Scope<'_>,
+    ) -> Vec<Shown> {
+        let operator = &mut join.join_operator;
+        let keeps_right = matches!(
+            operator,
+            JoinOperator::Right(_) | JoinOperator::RightOuter(_) | JoinOperator::FullOuter(_)
+        );
+        let shown = star::of_join(operator, left.clone(), right.clone());
+        let names = star::merged(operator, &left, &right);
+        let Some(constraint) =
+            constraint(operator).filter(|_| keeps_right || !scope.keys.is_empty())
+        else {
+            return shown;
+        };
+        let is_whole = match constraint {
+            JoinConstraint::Using(written) => written.len() == names.len(),
+            JoinConstraint::Natural => !scope.is_open(),
+            JoinConstraint::On(_) | JoinConstraint::None => return shown,
+        };
+        let span = join.relation.span();
+        match condition(&names, [left, right], scope, span).filter(|_| is_whole) {
+            Some(condition) => *constraint = JoinConstraint::On(condition),
+            None => self.errors.push(unspelled(span)),
+        }
+        scope.keys.extend(shown.iter().filter(|column| names.contains(&column.name)).cloned());
+        shown
+    }
+}
+
+/// Returns that the keys are equal; `None` unless each side has one column for each, which can be named.
+fn condition(
+    names: &[String],
+    sides: [Vec<Shown>; 2],
+    scope: &Scope<'_>,
+    span: Span,
+) -> Option<Expr> {
+    let [left, right] = sides;
+    let key = |side: &[Shown], name: &str| {
+        let mut found = side.iter().filter(|column| column.name == name);
+        found.next().filter(|_| found.next().is_none())?.value(scope, span)
+    };
+    let binary =
+        |left, op, right| Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) };
+    names.iter().try_fold(Expr::value(Value::Boolean(true)), |all, name| {
+        let equal = binary(key(&left, name)?, BinaryOperator::Eq, key(&right, name)?);
+        Some(binary(all, BinaryOperator::And, equal))
+    })
+}
+
+/// Refuses such a join where its columns cannot be written out.
+pub(in crate::resolve) fn unspelled(span: Span) -> SqlError {
+    let message = "a RIGHT or FULL JOIN by names needs named tables that have each key once";
+    let help = "name them with AS, or write ON a.k = b.k, and COALESCE(a.k, b.k)";
+    SqlError::at(SqlErrorCode::Unsupported, span, message).with_help(help)
+}

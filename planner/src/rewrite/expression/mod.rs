@@ -1,0 +1,7 @@
+//! Rewrites of single expressions.
+
+pub(super) mod casts;
+pub(super) mod durations;
+pub(super) mod fallible;
+pub(super) mod guards;
+pub(super) mod staged;

@@ -1,0 +1,46 @@
+//! Compiles staged expressions into calls that the engine evaluates.
+
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::logical_expr::{EmptyRelation, Expr, ExprSchemable, LogicalPlan, Projection};
+use rainstorm_engine::function::staged_call;
+
+use crate::bind::{StagedExpression, TypedStep};
+use crate::check::sizes::with_checked_columns;
+use crate::rewrite::{Asked, Simplify, lazy, run};
+use crate::walk::{has_expression, walk};
+
+/// Compiles the staged expressions of a plan whose types are coerced.
+///
+/// # Errors
+/// A constant in a step that cannot be computed.
+pub(in crate::rewrite) fn compiled(plan: LogicalPlan) -> Result<LogicalPlan> {
+    if !has_expression(&plan, |expr| StagedExpression::of(expr).is_some())? {
+        return Ok(plan);
+    }
+    walk(plan, &[], &[&of_expr])
+}
+
+fn of_expr(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    let Some((staged, arguments)) = StagedExpression::of(&expr) else {
+        return Ok(Transformed::no(expr));
+    };
+    let types = arguments.iter().map(|argument| argument.get_type(schema));
+    let steps = staged.steps(&types.collect::<Result<Vec<_>>>()?)?;
+    let result = steps.last().map_or(&DataType::Null, |last| &last.data_type);
+    let exprs = steps.iter().map(simplified).collect::<Result<Vec<_>>>()?;
+    staged_call(staged.description(), &exprs, result, arguments.to_vec()).map(Transformed::yes)
+}
+
+/// Simplifies and guards a step, as is done to any expression.
+fn simplified(step: &TypedStep) -> Result<Expr> {
+    let rows = EmptyRelation { produce_one_row: false, schema: Arc::new(step.input.clone()) };
+    let expr = with_checked_columns(step.expr.clone(), &step.input)?;
+    let query = Projection::try_new(vec![expr], Arc::new(LogicalPlan::EmptyRelation(rows)))?;
+    let query = run(vec![Arc::new(Simplify::default())], LogicalPlan::Projection(query))?;
+    lazy(query.expressions().swap_remove(0).unalias_nested().data, &step.input, Asked::Value)
+}

@@ -1,0 +1,73 @@
+//! Of rows inside of Parquet's rows only the fields are read that a query uses.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan};
+
+use crate::catalog::CatalogTable;
+use crate::inspect::narrowed;
+use crate::stream::{Watermark, WindowTable, node_of};
+
+/// Narrows the table below a projection or an aggregation, beyond which none of its columns is seen.
+///
+/// # Errors
+/// None of its own.
+pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    match plan {
+        LogicalPlan::Projection(_) => below(plan, &mut Vec::new()),
+        plan => of_aggregate(plan),
+    }
+}
+
+/// Does so for aggregations alone: a stream's source takes in the projections above it.
+///
+/// # Errors
+/// None of its own.
+pub(super) fn of_aggregate(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    match plan {
+        LogicalPlan::Aggregate(_) => below(plan, &mut Vec::new()),
+        plan => Ok(Transformed::no(plan)),
+    }
+}
+
+/// `used` are the expressions of the nodes above.
+fn below(plan: LogicalPlan, used: &mut Vec<Expr>) -> Result<Transformed<LogicalPlan>> {
+    used.extend(plan.expressions());
+    let changed = plan.map_children(|input| match input {
+        LogicalPlan::TableScan(scan) => of_scan(scan, used),
+        input if passes_columns(&input) => below(input, used),
+        input => Ok(Transformed::no(input)),
+    })?;
+    if changed.transformed { changed.map_data(LogicalPlan::recompute_schema) } else { Ok(changed) }
+}
+
+fn passes_columns(plan: &LogicalPlan) -> bool {
+    matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Limit(_))
+        || node_of::<Watermark>(plan).is_some()
+        || node_of::<WindowTable>(plan).is_some()
+}
+
+fn of_scan(scan: TableScan, used: &[Expr]) -> Result<Transformed<LogicalPlan>> {
+    if let Some(table) = CatalogTable::definition_of(&scan.source)
+        && table.options.get("format").is_some_and(|format| format == "parquet")
+    {
+        let read = narrowed(&table.physical_schema(), used)?;
+        let mut narrow = table.as_ref().clone();
+        for column in &mut narrow.columns {
+            if let Ok(field) = read.field_with_name(&column.name) {
+                column.data_type = field.data_type().clone();
+            }
+        }
+        if narrow != **table {
+            let source = Arc::new(CatalogTable::new(Arc::new(narrow)));
+            let TableScan { table_name, projection, filters, fetch, .. } = scan;
+            let scan = LogicalPlanBuilder::scan_with_filters_fetch(
+                table_name, source, projection, filters, fetch,
+            )?;
+            return scan.build().map(Transformed::yes);
+        }
+    }
+    Ok(Transformed::no(LogicalPlan::TableScan(scan)))
+}

@@ -1,0 +1,198 @@
+//! DataFusion's rule that filters rows early, but for conditions without columns and those that draw values.
+//!
+//! The rule takes a condition below an aggregation if all its columns are keys, and into one side of a join
+//! if all are of that side, which also holds of one without columns. But an aggregation without keys has a
+//! row where it is given none, and a random number is drawn for each group and each pair of rows.
+//!
+//! It is also shown conditions in a form that it does not get wrong: constants last, and no filter right above another.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{ScalarValue, internal_err};
+use datafusion::error::Result;
+use datafusion::logical_expr::utils::{conjunction, split_conjunction, split_conjunction_owned};
+use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, binary_expr, lit};
+use datafusion::optimizer::push_down_filter::PushDownFilter;
+use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+
+use crate::inspect::Lineage;
+use crate::normalize::nondeterministic::draws;
+use crate::rewrite::Inlined;
+
+/// Pushes filters down as DataFusion does, where that is right.
+#[derive(Debug, Default)]
+pub(in crate::rewrite) struct PushDownFilters(PushDownFilter);
+
+impl OptimizerRule for PushDownFilters {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.0.apply_order()
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        let plan = merged(plan);
+        if is_about_no_column_of_groups(&plan) {
+            return Ok(Transformed::no(plan));
+        }
+        let (plan, costly) = without_costly_conditions(plan);
+        let (plan, mut drawn) = Drawn::taken_off(plan);
+        drawn.above.extend(costly);
+        self.0.rewrite(plan, config)?.map_data(|plan| drawn.put_back(plan))
+    }
+}
+
+/// Takes those conditions off a filter that would grow too much on their way down.
+fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
+    let LogicalPlan::Filter(filter) = &plan else { return (plan, Vec::new()) };
+    if !matches!(*filter.input, LogicalPlan::Projection(_)) {
+        return (plan, Vec::new());
+    }
+    let lineage = Lineage::<Inlined>::below(&plan);
+    let is_costly = |it: &&Expr| Inlined::of(it, &|column| lineage.column(column)).is_excessive();
+    let (costly, others): (Vec<_>, Vec<_>) =
+        split_conjunction(&filter.predicate).into_iter().partition(is_costly);
+    if costly.is_empty() {
+        return (plan, Vec::new());
+    }
+    let rest = match conjunction(others.into_iter().cloned()) {
+        Some(predicate) => {
+            let mut filter = filter.clone();
+            filter.predicate = predicate;
+            LogicalPlan::Filter(filter)
+        }
+        None => filter.input.as_ref().clone(),
+    };
+    (rest, costly.into_iter().cloned().collect())
+}
+
+/// Makes one filter of those right above each other. The rule would, and go on with it unseen.
+fn merged(plan: LogicalPlan) -> LogicalPlan {
+    let LogicalPlan::Filter(mut filter) = plan else { return plan };
+    while let LogicalPlan::Filter(below) = filter.input.as_ref() {
+        let known = split_conjunction(&below.predicate);
+        let added = split_conjunction_owned(filter.predicate).into_iter();
+        let added = added.filter(|condition| is_draw(condition) || !known.contains(&condition));
+        filter.predicate = added.fold(below.predicate.clone(), Expr::and);
+        filter.input = Arc::clone(&below.input);
+    }
+    filter.predicate = literals_last(filter.predicate);
+    LogicalPlan::Filter(filter)
+}
+
+/// Turns `5 < x`, as it comes out of joins and projections, into `x > 5`.
+///
+/// The rule drops comparisons that follow from others, and is right only about this form: it takes `x = 5 AND 5 = x`
+/// for a contradiction, and keeps the first of `x >= 5 AND 5 < x`.
+fn literals_last(predicate: Expr) -> Expr {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = predicate else { return predicate };
+    match (&*left, op.swap(), &*right) {
+        _ if op == Operator::And => literals_last(*left).and(literals_last(*right)),
+        (Expr::Literal(..), Some(op), Expr::Column(_)) => binary_expr(*right, op, one_zero(*left)),
+        (Expr::Column(_), Some(_), Expr::Literal(..)) => binary_expr(*left, op, one_zero(*right)),
+        _ => binary_expr(*left, op, *right),
+    }
+}
+
+/// Makes 0.0 of -0.0, which the rule takes for less.
+fn one_zero(literal: Expr) -> Expr {
+    match literal {
+        Expr::Literal(ScalarValue::Float32(Some(number)), _) => lit(number + 0.0),
+        Expr::Literal(ScalarValue::Float64(Some(number)), _) => lit(number + 0.0),
+        other => other,
+    }
+}
+
+/// Conditions that are met by chance, which stay where they are.
+#[derive(Debug, Default)]
+struct Drawn {
+    /// Of a filter.
+    above: Vec<Expr>,
+    /// Of the join that it filters, or that the plan is.
+    on: Vec<Expr>,
+}
+
+impl Drawn {
+    fn taken_off(plan: LogicalPlan) -> (LogicalPlan, Self) {
+        match plan {
+            LogicalPlan::Join(mut join) if join.filter.as_ref().is_some_and(has_draws) => {
+                let (on, others) = parted(join.filter.take());
+                join.filter = conjunction(others);
+                (LogicalPlan::Join(join), Self { above: Vec::new(), on })
+            }
+            LogicalPlan::Filter(mut filter) => {
+                let mut on = Vec::new();
+                if matches!(*filter.input, LogicalPlan::Join(_)) {
+                    let (join, drawn) = Self::taken_off(Arc::unwrap_or_clone(filter.input));
+                    (filter.input, on) = (Arc::new(join), drawn.on);
+                }
+                if !has_draws(&filter.predicate) {
+                    return (LogicalPlan::Filter(filter), Self { above: Vec::new(), on });
+                }
+                let (above, others) = parted(Some(filter.predicate));
+                let Some(others) = conjunction(others) else {
+                    return (Arc::unwrap_or_clone(filter.input), Self { above, on });
+                };
+                filter.predicate = others;
+                (LogicalPlan::Filter(filter), Self { above, on })
+            }
+            plan => (plan, Self::default()),
+        }
+    }
+
+    fn put_back(self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let plan = match conjunction(self.on) {
+            Some(on) => with_condition(plan, on)?,
+            None => plan,
+        };
+        Ok(match conjunction(self.above) {
+            Some(predicate) => LogicalPlan::Filter(Filter::try_new(predicate, Arc::new(plan))?),
+            None => plan,
+        })
+    }
+}
+
+/// Tells whether a condition is met by chance, or by the time alone.
+fn is_draw(condition: &Expr) -> bool {
+    condition.is_volatile() && (condition.column_refs().is_empty() || !draws(condition).is_empty())
+}
+
+fn has_draws(predicate: &Expr) -> bool {
+    split_conjunction(predicate).into_iter().any(is_draw)
+}
+
+/// Parts conditions that are met by chance from the others.
+fn parted(predicate: Option<Expr>) -> (Vec<Expr>, Vec<Expr>) {
+    predicate.map_or_else(Vec::new, split_conjunction_owned).into_iter().partition(is_draw)
+}
+
+/// Gives a join, of which rows may be filtered, a further condition.
+fn with_condition(plan: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
+    match plan {
+        LogicalPlan::Join(mut join) => {
+            join.filter = conjunction(join.filter.into_iter().chain([condition]));
+            Ok(LogicalPlan::Join(join))
+        }
+        LogicalPlan::Filter(mut filter) => {
+            let input = Arc::unwrap_or_clone(filter.input);
+            filter.input = Arc::new(with_condition(input, condition)?);
+            Ok(LogicalPlan::Filter(filter))
+        }
+        _ => internal_err!("a join has become something else by its own conditions"),
+    }
+}
+
+fn is_about_no_column_of_groups(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Filter(filter) = plan else { return false };
+    matches!(*filter.input, LogicalPlan::Aggregate(_))
+        && split_conjunction(&filter.predicate)
+            .into_iter()
+            .any(|condition| condition.column_refs().is_empty())
+}

@@ -1,0 +1,151 @@
+//! DataFusion's simplification of expressions, but for what it does to lists.
+//!
+//! Where two INs ask about one value, it makes one list of both as if nothing could be NULL, neither in
+//! the lists nor the value. So it does not see more than one IN at a time.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::error::Result;
+use datafusion::logical_expr::expr::Alias;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::simplify::SimplifyContext;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::optimizer::optimizer::ApplyOrder;
+use datafusion::optimizer::simplify_expressions::{ExprSimplifier, SimplifyExpressions};
+use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use sqlparser::tokenizer::Span;
+
+use crate::error::{drawn_twice, fail};
+use crate::normalize::nondeterministic::draws;
+use crate::visit::Rewrite;
+
+/// What stands for a list, before its number.
+const HIDDEN: &str = "in_list";
+
+/// Simplifies expressions.
+#[derive(Debug, Default)]
+pub(crate) struct Simplify(SimplifyExpressions);
+
+impl OptimizerRule for Simplify {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.0.apply_order()
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        let simplified = self.beside_lists(plan, config)?;
+        if simplified.transformed {
+            simplified.data.apply_expressions(draws_once)?;
+        }
+        Ok(simplified)
+    }
+}
+
+impl Simplify {
+    fn beside_lists(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        let mut hidden = Vec::new();
+        let plan = hide(plan, &mut hidden)?;
+        if hidden.is_empty() {
+            return self.0.rewrite(plan, config);
+        }
+        let schema = Arc::new(merge_schema(&plan.inputs()));
+        let simplified = self.0.rewrite(plan, config)?;
+        // What they are made of; a short one by itself would become what is joined with others.
+        let context = SimplifyContext::builder()
+            .with_schema(schema)
+            .with_config_options(config.options())
+            .build();
+        let simplifier = ExprSimplifier::new(context);
+        let hidden = hidden.into_iter().map(|list| {
+            let simplify = |part| simplifier.simplify(part).map(Transformed::yes);
+            list.map_children(simplify).map(|list| list.data)
+        });
+        let hidden = hidden.collect::<Result<Vec<_>>>()?;
+        simplified.transform_data(|plan| {
+            let shown = plan.map_expressions(|expr| show(expr, &hidden))?;
+            Ok(Transformed::no(shown.data))
+        })
+    }
+}
+
+/// Refuses a call of RANDOM or UUID that has been copied, where it could not be made a column before.
+fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
+    let calls = draws(expr);
+    if calls.iter().enumerate().any(|(place, call)| calls[..place].contains(call)) {
+        return Err(fail(drawn_twice(Span::empty())));
+    }
+    Ok(TreeNodeRecursion::Continue)
+}
+
+/// Puts something in place of the lists of expressions that have several.
+fn hide(plan: LogicalPlan, hidden: &mut Vec<Expr>) -> Result<LogicalPlan> {
+    let names = NamePreserver::new(&plan);
+    let plan = plan.map_expressions(|expr| {
+        let mut lists = 0;
+        expr.apply(|part| {
+            lists += usize::from(matches!(part, Expr::InList(_)));
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        if lists < 2 {
+            return Ok(Transformed::no(expr));
+        }
+        let name = names.save(&expr);
+        let expr = expr.rewrite_up(|part| {
+            Ok(match part {
+                Expr::InList(_) => Transformed::yes(stand_in(part, hidden)),
+                other => Transformed::no(other),
+            })
+        })?;
+        Ok(Transformed::yes(name.restore(expr.data)))
+    })?;
+    Ok(plan.data)
+}
+
+/// Returns what stands for a list, the same for the same list.
+fn stand_in(list: Expr, hidden: &mut Vec<Expr>) -> Expr {
+    let known = hidden.iter().position(|known| *known == list);
+    let number = known.unwrap_or_else(|| {
+        hidden.push(list);
+        hidden.len() - 1
+    });
+    let field = Arc::new(Field::new(HIDDEN, DataType::Boolean, true));
+    Expr::ScalarVariable(field, vec![HIDDEN.to_owned(), number.to_string()])
+}
+
+/// Puts the lists back.
+fn show(expr: Expr, hidden: &[Expr]) -> Result<Transformed<Expr>> {
+    let shown = expr.rewrite_down(|part| {
+        let Expr::ScalarVariable(_, names) = &part else { return Ok(Transformed::no(part)) };
+        let list = match names.as_slice() {
+            [kind, number] if kind == HIDDEN => {
+                number.parse().ok().and_then(|n: usize| hidden.get(n))
+            }
+            _ => None,
+        };
+        Ok(list
+            .map_or_else(|| Transformed::no(part.clone()), |list| Transformed::yes(list.clone())))
+    })?;
+    // A name that is its own again need not be written.
+    Ok(shown.update_data(|expr| match expr {
+        Expr::Alias(Alias { expr, relation: None, name, .. })
+            if expr.schema_name().to_string() == name =>
+        {
+            *expr
+        }
+        other => other,
+    }))
+}

@@ -1,0 +1,141 @@
+//! Subqueries become joins where they are selected, aggregated or filtered by. Others are moved there.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, JoinType, Result};
+use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, ident, lit,
+};
+
+use super::outer_join;
+use crate::inspect::internal_name;
+use crate::normalize::nondeterministic::draws;
+use crate::visit::Rewrite;
+use crate::walk::is_subquery;
+
+/// Makes columns of the subqueries in ORDER BY, OVER and ON, and of volatile values that are looked for in one: joins
+/// would draw these more than once for a row, or once for all.
+///
+/// # Errors
+/// None of its own.
+pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let mut found = false;
+    plan.apply_expressions(|expr| {
+        found |= has_subquery(expr) || is_drawn_key(&plan, expr);
+        found |= matches!(plan, LogicalPlan::Join(_)) && !draws(expr).is_empty();
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    match plan {
+        _ if !found => Ok(Transformed::no(plan)),
+        LogicalPlan::Join(mut join) if join.join_type == JoinType::Inner => {
+            let conditions = join.filter.take().into_iter().flat_map(split_conjunction_owned);
+            let (above, own): (Vec<_>, Vec<_>) = conditions.partition(is_asked_above);
+            join.filter = conjunction(own);
+            let filter = Filter::try_new(
+                conjunction(above).unwrap_or(lit(true)),
+                Arc::new(LogicalPlan::Join(join)),
+            )?;
+            Ok(Transformed::yes(with_columns(LogicalPlan::Filter(filter))?.data))
+        }
+        LogicalPlan::Join(ref join) if let Some(paired) = outer_join::of_join(join)? => {
+            Ok(Transformed::yes(paired))
+        }
+        plan => with_columns(plan),
+    }
+}
+
+fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let moves =
+        matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Window(_) | LogicalPlan::Join(_));
+    let mut inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
+    let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
+    let mut drawn = plan.expressions();
+    drawn.retain(|expr| is_drawn_key(&plan, expr));
+    let rewritten = plan.map_expressions(|expr| {
+        let name = preserver.save(&expr);
+        let rewritten = expr.rewrite_up(|mut part| {
+            let mut changed = false;
+            if let Expr::InSubquery(InSubquery { expr, .. })
+            | Expr::SetComparison(SetComparison { expr, .. }) = &mut part
+                && expr.is_volatile()
+            {
+                changed |= select(expr, &mut inputs)?;
+            }
+            changed |= moves
+                && (is_subquery(&part) || drawn.contains(&part))
+                && select(&mut part, &mut inputs)?;
+            Ok(Transformed::new_transformed(part, changed))
+        })?;
+        Ok(rewritten.update_data(|expr| name.restore(expr)))
+    })?;
+    if !rewritten.transformed {
+        return Ok(rewritten);
+    }
+    let plan = rewritten
+        .data
+        .map_children(|_| Ok(Transformed::yes(inputs.remove(0))))?
+        .data
+        .recompute_schema()?;
+    Ok(Transformed::yes(LogicalPlan::Projection(Projection::new_from_schema(
+        Arc::new(plan),
+        schema,
+    ))))
+}
+
+/// Makes a value a column of the input that has all that it needs, and tells whether there is one.
+fn select(value: &mut Expr, inputs: &mut [LogicalPlan]) -> Result<bool> {
+    let needed = columns_of(value);
+    let schemas: Vec<_> = inputs.iter().map(|input| input.schema().as_ref()).collect();
+    let width: usize = schemas.iter().map(|schema| schema.fields().len()).sum();
+    let name = internal_name(format!("value {width}"), &schemas);
+    let has_all = |input: &&mut LogicalPlan| needed.iter().all(|it| input.schema().has_column(it));
+    let Some(input) = inputs.iter_mut().find(has_all) else { return Ok(false) };
+    let value = std::mem::replace(value, ident(&name)).alias(name);
+    let columns = input.schema().iter().map(Expr::from).chain([value]).collect();
+    *input =
+        LogicalPlan::Projection(Projection::try_new(columns, Arc::new(std::mem::take(input)))?);
+    Ok(true)
+}
+
+/// Returns the columns of a value, each once, with those by which its subqueries are correlated.
+pub(crate) fn columns_of(value: &Expr) -> Vec<Column> {
+    let mut columns = BTreeSet::new();
+    // The visitor does not fail.
+    let _ = value.apply(|part| {
+        match part {
+            Expr::Column(column) => _ = columns.insert(column),
+            Expr::Exists(Exists { subquery, .. })
+            | Expr::InSubquery(InSubquery { subquery, .. })
+            | Expr::SetComparison(SetComparison { subquery, .. })
+            | Expr::ScalarSubquery(subquery) => {
+                columns.extend(subquery.outer_ref_columns.iter().filter_map(|it| match it {
+                    Expr::OuterReferenceColumn(_, column) => Some(column),
+                    _ => None,
+                }));
+            }
+            _ => {}
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    columns.into_iter().cloned().collect()
+}
+
+/// Tells whether rows are sorted by chance alone: they might else be left without a column.
+fn is_drawn_key(plan: &LogicalPlan, expr: &Expr) -> bool {
+    matches!(plan, LogicalPlan::Sort(_)) && expr.is_volatile() && !expr.any_column_refs()
+}
+
+/// Tells whether a condition of an inner join has to be a filter above it. An equality may be its key, and is never copied.
+fn is_asked_above(condition: &Expr) -> bool {
+    let is_equality = matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }));
+    has_subquery(condition) || !(is_equality || draws(condition).is_empty())
+}
+
+fn has_subquery(expr: &Expr) -> bool {
+    expr.exists(|part| Ok(is_subquery(part))).unwrap_or(false)
+}

@@ -1,0 +1,57 @@
+//! EXISTS and IN as values: DataFusion makes joins of them in conditions only.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
+use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+
+use crate::walk::with_parts_joined;
+
+/// Makes mark joins of EXISTS and IN in what is selected or aggregated. Marks are true or false: where IN
+/// may be unknown it has become several of these before.
+#[derive(Debug)]
+pub(crate) struct MarkSubqueries;
+
+impl OptimizerRule for MarkSubqueries {
+    fn name(&self) -> &'static str {
+        "mark_subqueries"
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        if matches!(plan, LogicalPlan::Filter(_)) {
+            return Ok(Transformed::no(plan));
+        }
+        with_parts_joined(plan, &|part, input| match part {
+            Expr::Exists(_) | Expr::InSubquery(_) => marked(part, input, config),
+            _ => Ok(None),
+        })
+    }
+}
+
+/// Returns the mark and the join that DataFusion makes of a test as a part of a condition.
+fn marked(
+    test: &Expr,
+    input: &Arc<LogicalPlan>,
+    config: &dyn OptimizerConfig,
+) -> Result<Option<(Expr, LogicalPlan)>> {
+    let filter = LogicalPlan::Filter(Filter::try_new(test.clone().is_true(), Arc::clone(input))?);
+    let joined = DecorrelatePredicateSubquery::new().rewrite(filter, config)?.data;
+    if let LogicalPlan::Projection(without_mark) = joined
+        && let LogicalPlan::Filter(filter) = Arc::unwrap_or_clone(without_mark.input)
+        && let Expr::IsTrue(mark) = filter.predicate
+    {
+        return Ok(Some((*mark, Arc::unwrap_or_clone(filter.input))));
+    }
+    Ok(None)
+}

@@ -1,0 +1,93 @@
+//! Outer joins whose ON has a subquery about both sides.
+//!
+//! Such a subquery can be asked above an inner join only. So an inner join finds the pairs of values that fulfil the
+//! condition, and the outer join is made by these (a dependent join: Neumann, Kemper 2015).
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, JoinType, Result};
+use datafusion::logical_expr::{
+    Expr, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection, binary_expr, ident, lit,
+};
+use sqlparser::tokenizer::Span;
+
+use super::extract::{self, columns_of};
+use crate::error::{fail, unsupported};
+use crate::inspect::internal_name;
+use crate::walk::is_subquery;
+
+const IS_PAIRED: &str = "is paired";
+
+/// Rewrites such a join. `None` for others, and where its condition is met by chance.
+///
+/// # Errors
+/// `Unsupported` where its sides might not give the same rows twice.
+pub(crate) fn of_join(join: &Join) -> Result<Option<LogicalPlan>> {
+    let Some(condition) = join.filter.as_ref().filter(|it| !it.is_volatile()) else {
+        return Ok(None);
+    };
+    let of_side = |side: &LogicalPlan, expr: &Expr| {
+        let mut columns = columns_of(expr);
+        columns.retain(|column| side.schema().has_column(column));
+        columns
+    };
+    let is_about_both = |part: &Expr| {
+        Ok(is_subquery(part)
+            && [&join.left, &join.right].iter().all(|it| !of_side(it, part).is_empty()))
+    };
+    if !condition.exists(is_about_both)? {
+        return Ok(None);
+    }
+    if !is_repeatable(&join.left)? || !is_repeatable(&join.right)? {
+        let message = "a subquery about both sides of an outer join is not supported where they have LIMIT, OVER, RANDOM or the time";
+        let help = "write that side into a table first, or ask the subquery about one side";
+        return Err(fail(unsupported(Span::empty(), message).with_help(help)));
+    }
+    let (left, right) = (of_side(&join.left, condition), of_side(&join.right, condition));
+    let inner = values(&join.left, &left)?.join_on(
+        values(&join.right, &right)?.build()?,
+        JoinType::Inner,
+        [condition.clone()],
+    )?;
+    let name = |name: String| internal_name(name, &[join.left.schema(), join.right.schema()]);
+    let name_of = |column: &Column| name(format!("paired {column}"));
+    let is_same = |column: &Column| {
+        binary_expr(column.clone().into(), Operator::IsNotDistinctFrom, ident(name_of(column)))
+    };
+    let is_paired = name(IS_PAIRED.to_owned());
+    let named = left.iter().chain(&right).map(|it| Expr::from(it.clone()).alias(name_of(it)));
+    let pairs = LogicalPlanBuilder::from(extract::of_node(inner.build()?)?.data)
+        .project(named.chain([lit(true).alias(&is_paired)]))?;
+    let partners = LogicalPlanBuilder::from(Arc::clone(&join.right)).join_on(
+        pairs.build()?,
+        JoinType::Left,
+        right.iter().map(is_same),
+    )?;
+    let on = left.iter().map(is_same).chain([ident(&is_paired).is_not_null()]);
+    let joined = LogicalPlanBuilder::from(Arc::clone(&join.left)).join_on(
+        partners.build()?,
+        join.join_type,
+        on,
+    )?;
+    let columns = Projection::new_from_schema(Arc::new(joined.build()?), Arc::clone(&join.schema));
+    Ok(Some(LogicalPlan::Projection(columns)))
+}
+
+/// Returns the values that these columns of a side have together, each once.
+fn values(side: &Arc<LogicalPlan>, columns: &[Column]) -> Result<LogicalPlanBuilder> {
+    LogicalPlanBuilder::from(Arc::clone(side))
+        .project(columns.iter().cloned().map(Expr::from))?
+        .distinct()
+}
+
+/// Tells whether the rows of a plan depend on neither chance, nor the clock, nor the order of arrival.
+fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
+    let mut varies = false;
+    plan.apply_with_subqueries(|node| {
+        varies |= matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Window(_));
+        varies |= node.expressions().iter().any(Expr::is_volatile);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(!varies)
+}

@@ -1,0 +1,71 @@
+//! A query as a value is joined to the rows of a stream: when the value changes, they do.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{Column, JoinType};
+use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, lit};
+use rainstorm_engine::function::Registry;
+
+use crate::inspect::internal_name;
+use crate::walk::with_parts_joined;
+
+const ROWS: &str = "rows of a subquery";
+
+/// Makes joins of a node's queries that are not correlated; DataFusion does so of the others.
+///
+/// # Errors
+/// None of its own.
+pub(crate) fn of_node(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+    with_parts_joined(plan, &|part, input| match part {
+        Expr::ScalarSubquery(query)
+            if query.outer_ref_columns.is_empty()
+                && query.subquery.schema().fields().len() == 1 =>
+        {
+            joined(input, &query.subquery, functions).map(Some)
+        }
+        _ => Ok(None),
+    })
+}
+
+fn joined(
+    input: &Arc<LogicalPlan>,
+    query: &Arc<LogicalPlan>,
+    functions: &Registry,
+) -> Result<(Expr, LogicalPlan)> {
+    let only_column = |rows: &LogicalPlanBuilder| Expr::from(rows.schema().qualified_field(0));
+    let mut rows = LogicalPlanBuilder::from(Arc::clone(query));
+    let mut value = only_column(&rows);
+    if !is_total(query) {
+        // An aggregate shows what stands at a flush, and not each row that replaces another.
+        let all = functions.udaf("array_agg")?.call(vec![value]).alias(ROWS);
+        rows = rows.aggregate(Vec::<Expr>::new(), [all])?;
+        value = functions.udf("element")?.call(vec![only_column(&rows)]);
+    }
+    let name =
+        internal_name(format!("subquery {}", input.schema().fields().len()), &[input.schema()]);
+    let rows = rows.project([value.alias(&name)])?.build()?;
+    // A total is waited for: a null in its place would be a value that it never has.
+    let join_type = if is_total(query) { JoinType::Inner } else { JoinType::Left };
+    let joined =
+        LogicalPlanBuilder::from(Arc::clone(input)).join_on(rows, join_type, [lit(true)])?;
+    Ok((Expr::Column(Column::new_unqualified(name)), joined.build()?))
+}
+
+/// Tells whether an aggregation gathers the rows of a query that may have one at most.
+pub(crate) fn gathers_value(aggregate: &Aggregate) -> bool {
+    // Only a key can have a name that a user chose.
+    aggregate.group_expr.is_empty() && aggregate.schema.has_column_with_unqualified_name(ROWS)
+}
+
+/// Tells whether a query aggregates all rows into one.
+fn is_total(query: &LogicalPlan) -> bool {
+    match query {
+        LogicalPlan::Projection(node) => is_total(&node.input),
+        LogicalPlan::SubqueryAlias(node) => is_total(&node.input),
+        LogicalPlan::Aggregate(node) => node.group_expr.is_empty(),
+        _ => false,
+    }
+}
