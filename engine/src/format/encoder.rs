@@ -10,8 +10,8 @@ use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression as ParquetCompression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 
-use super::csv_writer::write_csv;
-use super::json_values::JsonValues;
+use super::csv::writer::write_csv;
+use super::json::values::JsonValues;
 use super::{Compression, Compressor, CsvStyle, Format};
 use crate::{Error, Result};
 

@@ -1,21 +1,12 @@
 //! Rows as bytes: CSV, JSON lines, Parquet.
 
 mod compression;
-mod csv_header;
-mod csv_reader;
-mod csv_records;
-mod csv_writer;
+mod csv;
 mod encoder;
 mod field;
-mod json_flat;
-mod json_reader;
-mod json_values;
+mod json;
 mod limits;
-mod parquet_bytes;
-mod parquet_columns;
-mod parquet_condition;
-mod parquet_pruning;
-mod parquet_reader;
+mod parquet;
 mod record_ends;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -24,18 +15,18 @@ mod time_text;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field};
 
+pub(crate) use self::csv::header::{FirstRecord, first_record, hint, is_header, names};
+pub(crate) use self::csv::reader::CsvDecoder;
+pub use self::csv::writer::write_csv;
+pub(crate) use self::parquet::predicate::Condition;
+pub(crate) use self::parquet::reader::{PARQUET_STORE, ParquetFile, ParquetRows};
 pub use compression::Compression;
 pub(crate) use compression::{Compressor, Decompressor};
-pub(crate) use csv_header::{FirstRecord, first_record, hint, is_header, names};
-pub(crate) use csv_reader::CsvDecoder;
-pub use csv_writer::write_csv;
 pub(crate) use encoder::Encoder;
 pub use encoder::json_text;
 pub(crate) use field::{check_type, parse_value};
-pub(crate) use json_reader::JsonDecoder;
+pub(crate) use json::reader::JsonDecoder;
 pub(crate) use limits::{Excess, JSON_LINE_BYTES_MAX, RECORD_BYTES_MAX, shortened};
-pub(crate) use parquet_condition::Condition;
-pub(crate) use parquet_reader::{PARQUET_STORE, ParquetFile, ParquetRows};
 pub(crate) use record_ends::RecordEnds;
 pub(crate) use time_text::{Times, column_as_text};
 

@@ -115,8 +115,8 @@ impl RecordEnds {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::csv_records::Records;
     use super::*;
+    use crate::format::csv::records::Records;
     use crate::format::testing::STYLE;
 
     /// Returns where the last record ends, by the reader of records.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use super::partition_commit::PartitionCommit;
-use super::place::{FILE, parts};
-use super::{overwrite, rolling};
+use super::commit::overwrite;
+use super::location::{FILE, parts};
+use super::partition::commit::PartitionCommit;
+use super::sink::rolling;
 use crate::connector::registry::suggest;
 use crate::format::{Compression, CsvStyle, Format};
 use crate::storage::Input;

@@ -1,0 +1,327 @@
+//! Publishes what writers have staged: all of a checkpoint or nothing, and once.
+
+mod overwriting;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, TryStreamExt};
+use object_store::ObjectStoreExt;
+use object_store::path::Path;
+
+use super::log::{CommitLog, LogEnd, Since, folders, pack};
+use super::record::{Author, Change, Commit, TableFile, Times};
+use crate::connector::filesystem::location::{Place, is_hidden};
+use crate::connector::filesystem::partition::commit::PartitionCommit;
+use crate::connector::filesystem::sink::name_limits::check_length;
+use crate::connector::filesystem::sink::writer::{Ready, STAGING, Staged, join};
+use crate::connector::{CommitId, Committable};
+use crate::format::Format;
+use crate::time::{TimestampMs, Watermark};
+use crate::{Error, Generation, OperatorId, Result};
+
+/// How many files are moved at once.
+const MOVES_AT_ONCE: usize = 8;
+
+/// Commits for one sink of a job.
+pub(crate) struct Committer<'a> {
+    pub(crate) place: &'a Place,
+    pub(crate) sink: OperatorId,
+    pub(crate) format: Format,
+    /// What marks partitions, and when.
+    pub(crate) partitions: Option<&'a PartitionCommit>,
+    /// The clock's time.
+    pub(crate) now_ms: TimestampMs,
+}
+
+/// What a sink knows of its table from one commit to the next: it reads all commits once.
+#[derive(Debug)]
+pub(crate) struct Known {
+    generation: Generation,
+    end: LogEnd,
+    partitions: Partitions,
+    /// The first attempt of which staged files may be there.
+    attempt: Option<AttemptNumber>,
+}
+
+/// The partitions that are marked as time goes on.
+#[derive(Debug, Default)]
+struct Partitions {
+    /// Those that the run has put files into, with the clock's time when that began.
+    begun: BTreeMap<String, TimestampMs>,
+    /// Those of them that may have to be marked.
+    open: BTreeSet<String>,
+}
+
+impl Committer<'_> {
+    /// Appends the files of one checkpoint. `known` is what the commit before returned.
+    pub(crate) async fn commit(
+        &self,
+        known: Option<Known>,
+        id: &CommitId,
+        made_ready: &[Committable],
+    ) -> Result<Known> {
+        let (staged, time) = self.made_ready(id, made_ready)?;
+        let author = Author::new(id, self.sink);
+        let mut known = match known {
+            Some(known)
+                if known.generation == id.generation && known.end.is_there(self.place).await? =>
+            {
+                known
+            }
+            _ => self.look(id).await?,
+        };
+        let added = staged.iter().map(|staged| &staged.file);
+        let added: BTreeSet<String> = folders(added).map(str::to_owned).collect();
+        let attempt = staged.iter().filter_map(|staged| self.attempt_of(&staged.name, id)).min();
+        let mut published = None;
+        if !known.end.contains(&author) && (id.last || !staged.is_empty()) {
+            if known.end.is_empty() {
+                known.end.publish(self.place, &self.first().await?).await?;
+            }
+            if !staged.is_empty() {
+                let commit = self.put_in_place(author, Change::Append, staged, time).await?;
+                published = known.end.publish(self.place, &commit).await?;
+            }
+        }
+        self.mark(&mut known.partitions, &added, time).await?;
+        if let Some(attempt) = attempt.filter(|attempt| known.attempt < Some(*attempt)) {
+            // No checkpoint names what attempts before have staged and not published.
+            self.delete(self.staged_before(id, attempt).await?).await?;
+            known.attempt = Some(attempt);
+        }
+        self.pack(published).await;
+        if id.last {
+            self.clean_up(id).await?;
+        }
+        Ok(known)
+    }
+
+    /// Finds out what there is before the first commit of a run.
+    async fn look(&self, id: &CommitId) -> Result<Known> {
+        let log = CommitLog::list(self.place, Since::Beginning).await?;
+        let mut known = Partitions::default();
+        if let Some(partitions) = self.partitions.filter(|partitions| partitions.follows_time()) {
+            let (begun, reached_ms) = log.folders_until(id, self.sink);
+            for (folder, begun_ms) in begun {
+                let deadline = partitions.deadline(folder, begun_ms)?;
+                if deadline.is_none_or(|deadline| deadline >= reached_ms) {
+                    known.open.insert(folder.to_owned());
+                }
+                known.begun.insert(folder.to_owned(), begun_ms);
+            }
+        }
+        let (generation, end) = (id.generation, log.end().clone());
+        Ok(Known { generation, end, partitions: known, attempt: None })
+    }
+
+    /// Packs commits where one was published that completes a pack. The commit stands whatever comes
+    /// of that: the next pack has what this one lacks.
+    async fn pack(&self, published: Option<u64>) {
+        let Some(number) = published else { return };
+        if let Err(error) = pack(self.place, number).await {
+            tracing::warn!(table = self.place.url(), %error, "commits are not packed for now");
+        }
+    }
+
+    /// Returns the files of one checkpoint, and how far time was then, by which partitions are
+    /// marked: all of them when the job ends, none where no writer knows a time.
+    fn made_ready(
+        &self,
+        id: &CommitId,
+        made_ready: &[Committable],
+    ) -> Result<(Vec<Staged>, Option<TimestampMs>)> {
+        let (mut staged, mut times) = (Vec::new(), Vec::new());
+        for ready in made_ready {
+            match Ready::parse(ready)? {
+                Ready::File(file) => staged.push(file),
+                Ready::Time(time) => times.push(time),
+            }
+        }
+        let by_clock = self.partitions.is_some_and(PartitionCommit::follows_clock);
+        let time = match (id.last, by_clock) {
+            (true, _) => Some(TimestampMs::MAX),
+            (false, true) => Some(self.now_ms),
+            (false, false) => common_time(&times).map(|Watermark(ms)| ms),
+        };
+        Ok((staged, time))
+    }
+
+    /// Takes back what the job published after a checkpoint that it goes back to.
+    pub(crate) async fn roll_back(&self, id: &CommitId) -> Result<()> {
+        let author = Author::new(id, self.sink);
+        let mut log = CommitLog::list(self.place, Since::Beginning).await?;
+        self.begin(&mut log).await?;
+        let published = log.publish(self.place, Commit::roll_back(author.clone())).await?;
+        self.delete(log.undone_by(&author)).await?;
+        self.pack(published).await;
+        Ok(())
+    }
+
+    async fn begin(&self, log: &mut CommitLog) -> Result<()> {
+        if log.is_empty() {
+            log.publish(self.place, self.first().await?).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the first commit, which takes over the files that are in the directory before it.
+    async fn first(&self) -> Result<Commit> {
+        let all = self.place.list(&self.place.path).await?;
+        let files = all.into_iter().filter(|(name, _)| !is_hidden(name));
+        let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
+        Ok(Commit::new(None, Change::Append, files.collect()))
+    }
+
+    /// Moves staged files to their places, and makes the commit that names them there.
+    async fn put_in_place(
+        &self,
+        author: Author,
+        change: Change,
+        staged: Vec<Staged>,
+        time: Option<TimestampMs>,
+    ) -> Result<Commit> {
+        let moves = staged.iter().map(|staged| self.move_staged(staged)).collect::<Vec<_>>();
+        let moves = futures::stream::iter(moves).buffer_unordered(MOVES_AT_ONCE);
+        moves.try_collect::<()>().await?;
+        let files = staged.into_iter().map(|staged| staged.file).collect();
+        let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
+        let reached_ms = time.unwrap_or(TimestampMs::MIN);
+        let times = follows_time.then_some(Times { published_ms: self.now_ms, reached_ms });
+        Ok(Commit { times, ..Commit::new(Some(author), change, files) })
+    }
+
+    /// Puts a mark into the partitions that are complete now: again into those that this commit
+    /// adds rows to, into others where there is none.
+    async fn mark(
+        &self,
+        known: &mut Partitions,
+        added: &BTreeSet<String>,
+        time: Option<TimestampMs>,
+    ) -> Result<()> {
+        let Some(partitions) = self.partitions else { return Ok(()) };
+        if !partitions.follows_time() {
+            for folder in added {
+                self.put_mark(&join(&self.place.path, &mark_in(folder, partitions))?).await?;
+            }
+            return Ok(());
+        }
+        for folder in added {
+            known.begun.entry(folder.clone()).or_insert(self.now_ms);
+            known.open.insert(folder.clone());
+        }
+        let Some(time) = time else { return Ok(()) };
+        for folder in known.open.clone() {
+            let begun_ms = known.begun.get(&folder).copied().unwrap_or(self.now_ms);
+            let deadline = partitions.deadline(&folder, begun_ms)?.unwrap_or(TimestampMs::MAX - 1);
+            if time <= deadline {
+                continue;
+            }
+            let path = join(&self.place.path, &mark_in(&folder, partitions))?;
+            if added.contains(&folder) || self.place.head(&path).await?.is_none() {
+                self.put_mark(&path).await?;
+            }
+            known.open.remove(&folder);
+        }
+        Ok(())
+    }
+
+    async fn put_mark(&self, path: &Path) -> Result<()> {
+        let put = self.place.store.put(path, "".into()).await;
+        put.map(drop)
+            .map_err(|error| Error::storage(format!("write '{}'", self.place.display(path)), error))
+    }
+
+    /// Moves a staged file to its place, unless an earlier attempt has done so.
+    async fn move_staged(&self, staged: &Staged) -> Result<()> {
+        let from = join(&self.place.path, &staged.name)?;
+        let to = join(&self.place.path, &staged.file.name)?;
+        let error = match self.place.store.rename(&from, &to).await {
+            Ok(()) => return Ok(()),
+            Err(error) => error,
+        };
+        if matches!(error, object_store::Error::NotFound { .. })
+            && self.place.head(&to).await?.is_some()
+        {
+            return Ok(());
+        }
+        // Checkpoints of earlier releases may have such a name. Trying again would not help.
+        check_length(self.place, &staged.file.name)?;
+        let (from, to) = (self.place.display(&from), self.place.display(&to));
+        Err(Error::storage(format!("move '{from}' to '{to}'"), error))
+    }
+
+    /// Removes what the job leaves behind: lists of held files, and staged files of attempts that
+    /// came to nothing. What later generations make is left alone: this commit may be that of a
+    /// master that was taken for dead.
+    async fn clean_up(&self, id: &CommitId) -> Result<()> {
+        self.delete(self.staged_before(id, (Generation(id.generation.0 + 1), 0)).await?).await?;
+        self.delete_records(id).await
+    }
+
+    /// Returns the names of the files that attempts of the job before this one have staged.
+    async fn staged_before(&self, id: &CommitId, attempt: AttemptNumber) -> Result<Vec<String>> {
+        let staging = format!("{STAGING}/{}", self.sink);
+        let mut names = self.place.list(&join(&self.place.path, &staging)?).await?;
+        let is_older = |name: &str| self.attempt_of(name, id).is_some_and(|other| other < attempt);
+        names.retain(|name, _| is_older(name));
+        Ok(names.into_keys().collect())
+    }
+
+    /// Returns which attempt of the job has staged a file, if one has.
+    fn attempt_of(&self, name: &str, id: &CommitId) -> Option<AttemptNumber> {
+        let staging = format!("{STAGING}/{}/", self.sink);
+        attempt_of_folder(name.strip_prefix(&staging)?.split('/').next()?, id.job.as_str())
+    }
+
+    async fn delete(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Result<()> {
+        let paths = names.into_iter().map(|name| join(&self.place.path, name.as_ref()));
+        self.place.delete(paths.collect::<Result<_>>()?).await
+    }
+}
+
+/// Names the file that marks a partition.
+fn mark_in(folder: &str, partitions: &PartitionCommit) -> String {
+    format!("{folder}/{}", partitions.success_file)
+}
+
+/// A generation, and the number of the attempt within it.
+type AttemptNumber = (Generation, u64);
+
+/// Returns the attempt of a staging folder if it is one of the job's: the job's name, then generation,
+/// attempt and stage. Names of jobs may begin with those of others.
+fn attempt_of_folder(folder: &str, job: &str) -> Option<AttemptNumber> {
+    let numbers = folder.strip_prefix(job)?.strip_prefix('-')?;
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    match numbers.split('-').collect::<Vec<_>>().as_slice() {
+        [generation, attempt, stage] if is_number(stage) && is_number(attempt) => {
+            Some((Generation(generation.parse().ok()?), attempt.parse().ok()?))
+        }
+        _ => None,
+    }
+}
+
+/// Returns how far time is for all writers that know it: idle ones do not hold it back. Those that
+/// have ended do not take it to the end while others may have rows again.
+fn common_time(times: &[Option<Watermark>]) -> Option<Watermark> {
+    let earliest = times.iter().flatten().min().copied()?;
+    let is_idle = times.contains(&None);
+    (earliest < Watermark::MAX || !is_idle).then_some(earliest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_are_told_from_those_of_similar_jobs() {
+        let check = |folder: &str, job: &str, expected: Option<(u64, u64)>| {
+            let expected = expected.map(|(generation, attempt)| (Generation(generation), attempt));
+            assert_eq!(attempt_of_folder(folder, job), expected, "{folder}");
+        };
+        check("job-12-2-3", "job", Some((12, 2)));
+        check("job-1-1-2-3", "job", None);
+        check("job-1-1-2-3", "job-1", Some((1, 2)));
+        check("job-x-1-2-3", "job", None);
+        check("other-1-2-3", "job", None);
+    }
+}

@@ -1,0 +1,249 @@
+//! Commits of INSERT OVERWRITE: files are held back until the job ends, and published at once.
+//!
+//! Until then the job keeps these records in `_commits/_held/<sink>/<job>/`:
+//!
+//! ```text
+//! <generation>-base           the table's files when that generation started from the beginning
+//! <generation>-<checkpoint>   the files that were staged for that checkpoint
+//! ```
+
+use std::collections::BTreeMap;
+
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt as _};
+use serde_json::{Value, json};
+
+use super::{Committer, mark_in};
+use crate::connector::filesystem::commit::log::{CommitLog, Entry, Since};
+use crate::connector::filesystem::commit::overwrite::{Base, Overwrite};
+use crate::connector::filesystem::commit::ownership::{deletable, replaceable_files};
+use crate::connector::filesystem::commit::packs::FOLDER;
+use crate::connector::filesystem::commit::record::{Author, Change, Commit};
+use crate::connector::filesystem::commit::version::check_version;
+use crate::connector::filesystem::sink::writer::{Staged, join};
+use crate::connector::{CommitId, Committable};
+use crate::time::TimestampMs;
+use crate::{Epoch, Error, Generation, JobId, Result};
+
+/// The version of both kinds of records.
+const VERSION: u64 = 1;
+
+impl Committer<'_> {
+    /// Returns the names of the table's files, after checking that they may be overwritten.
+    pub(crate) async fn snapshot(&self, overwrite: &Overwrite) -> Result<Vec<String>> {
+        let mut log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+        let mut uncommitted = None;
+        if log.is_empty() {
+            uncommitted = replaceable_files(self.place, self.format).await?;
+            if uncommitted.is_none() {
+                // Another job has just made the first commit.
+                log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+            }
+        }
+        let files =
+            uncommitted.unwrap_or_else(|| log.visible().into_iter().map(str::to_owned).collect());
+        overwrite.check(&files)?;
+        Ok(files)
+    }
+
+    /// Records the base of a generation that starts from the beginning.
+    pub(crate) async fn record_base(
+        &self,
+        job: &JobId,
+        generation: Generation,
+        mut base: Base,
+    ) -> Result<()> {
+        if let Some(first) = self.base(job, generation).await? {
+            // A new master has listed the sources again, and tasks may read either listing.
+            base = Base { is_exact: first.is_exact && first == base, ..first };
+        }
+        let record = json!({ "version": VERSION, "files": base.files, "exact": base.is_exact });
+        self.put_record(&self.base_path(job, generation)?, &record).await
+    }
+
+    /// Holds back the files of one checkpoint, and replaces the table if the job ends with it.
+    /// Returns a warning for the user, if there is one.
+    pub(crate) async fn overwrite(
+        &self,
+        overwrite: &Overwrite,
+        id: &CommitId,
+        made_ready: &[Committable],
+    ) -> Result<Option<String>> {
+        let (mut staged, _) = self.made_ready(id, made_ready)?;
+        self.hold(id, &staged).await?;
+        if !id.last {
+            return Ok(None);
+        }
+        staged.extend(self.held(id).await?);
+        let mut log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+        if !self.is_unpublished(id, &staged).await? {
+            log = CommitLog::list(self.place, Since::Beginning).await?;
+        }
+        let (published, warning) = self.replace(overwrite, &mut log, id, &staged).await?;
+        let author = Author::new(id, self.sink);
+        if let Some(partitions) = self.partitions {
+            for folder in log.folders_of(&author) {
+                self.put_mark(&join(&self.place.path, &mark_in(folder, partitions))?).await?;
+            }
+        }
+        self.delete_replaced(log.replaced_by(&author)).await?;
+        self.pack(published).await;
+        self.clean_up(id).await?;
+        Ok(warning)
+    }
+
+    /// Publishes the overwrite unless that has been done, and returns the commit's number and the
+    /// warning. The commit is decided again whenever another job takes its number.
+    async fn replace(
+        &self,
+        overwrite: &Overwrite,
+        log: &mut CommitLog,
+        id: &CommitId,
+        staged: &[Staged],
+    ) -> Result<(Option<u64>, Option<String>)> {
+        let author = Author::new(id, self.sink);
+        let started = id.ancestors.first().map_or(id.generation, |(generation, _)| *generation);
+        let base = self.base(&id.job, started).await?;
+        if log.is_empty() {
+            replaceable_files(self.place, self.format).await?;
+            self.begin(log).await?;
+        }
+        let new_files = || staged.iter().map(|staged| staged.file.name.as_str());
+        let (mut in_place, mut warning) = (None, None);
+        while !log.end().contains(&author) && !log.end().has_later_overwrite(&author) {
+            let table = log.entries();
+            let replacement = match overwrite.replacement(&table, base.as_ref(), new_files()) {
+                Ok(replacement) => replacement,
+                Err(conflict) => {
+                    // The base stays, so that a repetition of the commit fails in the same way.
+                    let names = staged.iter().flat_map(|it| [&it.name, &it.file.name]);
+                    self.delete(names.collect::<Vec<_>>()).await?;
+                    return Err(conflict);
+                }
+            };
+            warning = overwrite.warning(&replacement);
+            let mut commit = if let Some(commit) = in_place.take() {
+                commit
+            } else {
+                let (files, time) = (staged.to_vec(), Some(TimestampMs::MAX));
+                self.put_in_place(author.clone(), Change::Overwrite, files, time).await?
+            };
+            in_place = Some(commit.clone());
+            if replacement.removes.len() < table.len() {
+                let (removes, position) = (replacement.removes, replacement.position);
+                commit = Commit { change: Change::Replace, removes, position, ..commit };
+            }
+            if let Some(number) = log.try_publish(self.place, commit).await? {
+                return Ok((Some(number), warning));
+            }
+        }
+        Ok((None, warning))
+    }
+
+    async fn delete_replaced(&self, replaced: Vec<Entry<'_>>) -> Result<()> {
+        let (mut adopted, mut names) = (Vec::new(), Vec::new());
+        for entry in replaced {
+            if entry.is_adopted { adopted.push(entry.name) } else { names.push(entry.name) }
+        }
+        names.extend(deletable(self.place, self.format, adopted).await?);
+        self.delete(names).await
+    }
+
+    /// Tells whether it is certain, without a look at old commits, that neither this generation nor a later one has
+    /// replaced the table. This one would have moved its staged files; a later one would have left a list, which goes
+    /// only after those files.
+    async fn is_unpublished(&self, id: &CommitId, staged: &[Staged]) -> Result<bool> {
+        let Some(first) = staged.first() else { return Ok(false) };
+        let records = self.records(&id.job).await?;
+        let mut makers = records.keys().filter_map(|name| maker_of_record(name));
+        Ok(makers.all(|(generation, _)| generation <= id.generation)
+            && self.place.head(&join(&self.place.path, &first.name)?).await?.is_some())
+    }
+
+    /// Deletes the records of a job's generations up to that of a commit.
+    pub(super) async fn delete_records(&self, id: &CommitId) -> Result<()> {
+        let mut names: Vec<_> = self.records(&id.job).await?.into_keys().collect();
+        names.retain(|name| {
+            maker_of_record(name).is_none_or(|(generation, _)| generation <= id.generation)
+        });
+        self.delete(names).await
+    }
+
+    fn folder(&self, job: &JobId) -> Result<Path> {
+        join(&self.place.path, &format!("{FOLDER}/_held/{}/{job}", self.sink))
+    }
+
+    async fn records(&self, job: &JobId) -> Result<BTreeMap<String, ObjectMeta>> {
+        self.place.list(&self.folder(job)?).await
+    }
+
+    fn base_path(&self, job: &JobId, generation: Generation) -> Result<Path> {
+        join(&self.folder(job)?, &format!("{:020}-base", generation.0))
+    }
+
+    async fn base(&self, job: &JobId, generation: Generation) -> Result<Option<Base>> {
+        let parse = |record: &Value| {
+            let files = record.get("files")?.as_array()?.iter();
+            let files =
+                files.map(|file| file.as_str().map(str::to_owned)).collect::<Option<_>>()?;
+            Some(Base { files, is_exact: record.get("exact")?.as_bool()? })
+        };
+        self.read_record(&self.base_path(job, generation)?, parse).await
+    }
+
+    /// Keeps what a job made ready until it ends. The record is named by the generation too,
+    /// because the generation that finishes may not continue from it.
+    async fn hold(&self, id: &CommitId, staged: &[Staged]) -> Result<()> {
+        let name = format!("{:020}-{:020}", id.generation.0, id.epoch.0);
+        let staged = staged.iter().map(Staged::to_json).collect::<Vec<_>>();
+        let record = json!({ "version": VERSION, "staged": staged });
+        self.put_record(&join(&self.folder(&id.job)?, &name)?, &record).await
+    }
+
+    /// Returns what the checkpoints made ready that this one continues from.
+    async fn held(&self, id: &CommitId) -> Result<Vec<Staged>> {
+        let parse = |record: &Value| -> Option<Vec<Staged>> {
+            record.get("staged")?.as_array()?.iter().map(Staged::of_json).collect()
+        };
+        let mut held = Vec::new();
+        for (name, meta) in self.records(&id.job).await? {
+            let Some((generation, Some(epoch))) = maker_of_record(&name) else { continue };
+            let own = (generation, epoch) == (id.generation, id.epoch);
+            if !own && id.includes(generation, epoch) {
+                let staged = self.read_record(&meta.location, parse).await?;
+                held.extend(staged.ok_or_else(|| self.malformed(&meta.location))?);
+            }
+        }
+        Ok(held)
+    }
+
+    async fn put_record(&self, path: &Path, record: &Value) -> Result<()> {
+        let put = self.place.store.put(path, record.to_string().into()).await;
+        put.map(drop)
+            .map_err(|error| Error::storage(format!("write '{}'", self.place.display(path)), error))
+    }
+
+    async fn read_record<T>(
+        &self,
+        path: &Path,
+        parse: impl FnOnce(&Value) -> Option<T>,
+    ) -> Result<Option<T>> {
+        let Some(bytes) = self.place.get(path).await? else { return Ok(None) };
+        let record: Value = serde_json::from_slice(&bytes).map_err(|_| self.malformed(path))?;
+        check_version(&record, VERSION, &format!("'{}'", self.place.display(path)))?;
+        parse(&record).map(Some).ok_or_else(|| self.malformed(path))
+    }
+
+    fn malformed(&self, path: &Path) -> Error {
+        let record = self.place.display(path);
+        Error::Invalid(format!("the overwrite's record '{record}' is missing or malformed"))
+    }
+}
+
+/// Returns the generation that made a record, and the checkpoint unless the record is a base.
+fn maker_of_record(name: &str) -> Option<(Generation, Option<Epoch>)> {
+    let name = name.rsplit('/').next()?;
+    // Before release 0.1.0 the name was the checkpoint alone. Migrated jobs descend from generation 0.
+    let (generation, epoch) = name.split_once('-').unwrap_or(("0", name));
+    Some((Generation(generation.parse().ok()?), epoch.parse().ok().map(Epoch)))
+}

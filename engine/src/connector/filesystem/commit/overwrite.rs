@@ -1,0 +1,254 @@
+//! Decides which files an INSERT OVERWRITE replaces.
+//!
+//! The overwrite replaces the files in its *scope* (the whole table, or some partitions) that were
+//! in the table when the job started, its *base*. Rows that other jobs append later stay. If the
+//! query reads the table, the overwrite fails unless it is certain that the query read just the base.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use arrow::datatypes::{FieldRef, Schema};
+
+use super::log::Entry;
+use super::record::Change;
+use crate::connector::filesystem::location::parts;
+use crate::connector::filesystem::partition;
+use crate::connector::filesystem::partition::partitioner::partition_folder;
+use crate::format::parse_value;
+use crate::{Error, Result};
+
+/// The table option that says which partitions an overwrite replaces: `static` or `dynamic`.
+pub(crate) const MODE: &str = "sink.partition-overwrite-mode";
+/// The sink option with the folders of a PARTITION clause, joined by `/`. Only the planner sets it.
+const STATIC_PARTITION: &str = "sink.overwrite.partition";
+/// The sink option that holds [`TargetRead`]. Only the planner sets it.
+const TARGET_READ: &str = "sink.overwrite.reads";
+
+/// How the query of an overwrite reads the table that it replaces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum TargetRead {
+    /// It does not.
+    #[default]
+    None,
+    /// It reads the committed files that are listed when the job starts.
+    Snapshot,
+    /// It lists files at some later time, or not through the table's commit log.
+    Untracked,
+}
+
+impl TargetRead {
+    /// Classifies a source that overlaps the target, given the options of both. `is_batch` is true
+    /// if the batch engine runs the query, which lists files on the worker.
+    #[must_use]
+    pub fn of(
+        source: &BTreeMap<String, String>,
+        target: &BTreeMap<String, String>,
+        is_batch: bool,
+    ) -> Self {
+        let directory = |options: &BTreeMap<String, String>| {
+            let (_, path, pattern) = parts(options.get("path")?);
+            pattern.is_none().then(|| path.trim_matches('/').to_owned())
+        };
+        let lists_once = crate::connector::filesystem::options::Options::parse(source)
+            .is_ok_and(|it| it.monitor.is_none());
+        if !is_batch && lists_once && directory(source) == directory(target) {
+            Self::Snapshot
+        } else {
+            Self::Untracked
+        }
+    }
+}
+
+/// What an INSERT OVERWRITE statement tells its sink, beyond the table's options.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct OverwriteClause {
+    /// The values of the PARTITION clause, each as [`partition_folder`] names it.
+    pub partition: Vec<String>,
+    /// How the query reads the table.
+    pub read: TargetRead,
+}
+
+impl OverwriteClause {
+    /// Adds the clause to the options of a sink.
+    pub fn add_to(&self, options: &mut BTreeMap<String, String>) {
+        if !self.partition.is_empty() {
+            options.insert(STATIC_PARTITION.to_owned(), self.partition.join("/"));
+        }
+        let read = match self.read {
+            TargetRead::None => return,
+            TargetRead::Snapshot => "snapshot",
+            TargetRead::Untracked => "untracked",
+        };
+        options.insert(TARGET_READ.to_owned(), read.to_owned());
+    }
+
+    fn parse(options: &BTreeMap<String, String>) -> Self {
+        let folders = options.get(STATIC_PARTITION).into_iter().flat_map(|all| all.split('/'));
+        let read = match options.get(TARGET_READ).map(String::as_str) {
+            None => TargetRead::None,
+            Some("snapshot") => TargetRead::Snapshot,
+            Some(_) => TargetRead::Untracked,
+        };
+        Self { partition: folders.map(str::to_owned).collect(), read }
+    }
+}
+
+/// Tells whether a table's options ask for dynamic overwrites.
+pub(crate) fn is_dynamic(options: &BTreeMap<String, String>) -> Result<bool> {
+    match options.get(MODE) {
+        None => Ok(false),
+        Some(mode) if mode.eq_ignore_ascii_case("static") => Ok(false),
+        Some(mode) if mode.eq_ignore_ascii_case("dynamic") => Ok(true),
+        Some(other) => {
+            Err(crate::connector::filesystem::options::wrong(MODE, other, "static or dynamic"))
+        }
+    }
+}
+
+/// The files of the table when an overwriting job started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Base {
+    pub(crate) files: BTreeSet<String>,
+    /// Whether the table did not change while the job's sources listed their files.
+    pub(crate) is_exact: bool,
+}
+
+/// What the commit of an overwrite does to the files that are in the table.
+#[derive(Debug, Default)]
+pub(crate) struct Replacement {
+    pub(crate) removes: Vec<String>,
+    /// The position of the first commit that added files to the scope after the base.
+    pub(crate) position: Option<u64>,
+    /// The number of removed partitions that the statement neither names nor writes.
+    pub(crate) other_partitions: usize,
+}
+
+/// The folder of each partition column, spelled as a writer spells it.
+type Partition = Vec<String>;
+
+/// The INSERT OVERWRITE of one sink.
+#[derive(Debug)]
+pub(crate) struct Overwrite {
+    /// The table's name.
+    table: String,
+    /// The partition columns.
+    columns: Vec<FieldRef>,
+    clause: OverwriteClause,
+    /// Whether the scope has only partitions that the job writes.
+    is_dynamic: bool,
+}
+
+impl Overwrite {
+    pub(crate) fn new(
+        table: &str,
+        schema: &Schema,
+        partition_by: &[usize],
+        options: &BTreeMap<String, String>,
+    ) -> Result<Self> {
+        let clause = OverwriteClause::parse(options);
+        // A partition that the statement names in full is replaced even by no rows.
+        let is_dynamic = is_dynamic(options)? && clause.partition.len() < partition_by.len();
+        let columns = partition_by.iter().map(|index| schema.fields()[*index].clone()).collect();
+        Ok(Self { table: table.to_owned(), columns, clause, is_dynamic })
+    }
+
+    /// Checks that the scope can be told from the rest of the table.
+    pub(crate) fn check(&self, files: &[String]) -> Result<()> {
+        let written = BTreeSet::new();
+        files.iter().try_for_each(|file| self.covers(file, &written).map(drop))
+    }
+
+    /// Decides what to remove from the files that are in the `table` now, given the names of the
+    /// new files. A job that an earlier release started has no `base` and replaces its whole scope.
+    ///
+    /// # Errors
+    /// `Invalid` if a commit after the base conflicts with the overwrite.
+    pub(crate) fn replacement<'a>(
+        &self,
+        table: &[Entry<'_>],
+        base: Option<&Base>,
+        new_files: impl Iterator<Item = &'a str>,
+    ) -> Result<Replacement> {
+        let written: BTreeSet<Partition> = new_files.filter_map(|it| self.partition(it)).collect();
+        let mut replacement = Replacement::default();
+        for entry in table {
+            if !self.covers(entry.name, &written)? {
+                continue;
+            }
+            let Some(base) = base.filter(|base| !base.files.contains(entry.name)) else {
+                replacement.removes.push(entry.name.to_owned());
+                continue;
+            };
+            match (self.clause.read, entry.change, base.is_exact) {
+                (TargetRead::None, Change::Append, _)
+                | (TargetRead::Snapshot, Change::Append, true) => {
+                    replacement.position.get_or_insert(entry.position);
+                }
+                // Of two overwrites that do not read the table, the last to commit wins.
+                (TargetRead::None, ..) => replacement.removes.push(entry.name.to_owned()),
+                _ => return Err(self.conflict("added", entry.name)),
+            }
+        }
+        if let Some(base) = base.filter(|_| self.clause.read != TargetRead::None) {
+            let present: BTreeSet<&str> = table.iter().map(|entry| entry.name).collect();
+            for gone in base.files.iter().filter(|file| !present.contains(file.as_str())) {
+                if self.covers(gone, &written)? {
+                    return Err(self.conflict("removed", gone));
+                }
+            }
+        }
+        if self.clause.partition.len() < self.columns.len() {
+            let removed = replacement.removes.iter().filter_map(|file| self.partition(file));
+            replacement.other_partitions =
+                removed.collect::<BTreeSet<_>>().difference(&written).count();
+        }
+        Ok(replacement)
+    }
+
+    /// Returns the warning about partitions that were removed although no rows went into them.
+    pub(crate) fn warning(&self, replacement: &Replacement) -> Option<String> {
+        let count = Some(replacement.other_partitions).filter(|count| *count > 0)?;
+        let plural = if count == 1 { "" } else { "s" };
+        Some(format!(
+            "INSERT OVERWRITE removed {count} other partition{plural} of table '{}'; to replace \
+             only some partitions, name them with PARTITION (…) or set '{MODE}' = 'dynamic'",
+            self.table
+        ))
+    }
+
+    /// Tells whether a file is in the scope.
+    fn covers(&self, file: &str, written: &BTreeSet<Partition>) -> Result<bool> {
+        if self.clause.partition.is_empty() && !self.is_dynamic {
+            return Ok(true);
+        }
+        let partition = self.partition(file).ok_or_else(|| {
+            Error::Invalid(format!(
+                "cannot overwrite single partitions of table '{}': its file '{file}' is not in a \
+                 partition directory; overwrite the whole table once to partition all rows",
+                self.table
+            ))
+        })?;
+        Ok(self.clause.partition.iter().all(|folder| partition.contains(folder))
+            && (!self.is_dynamic || written.contains(&partition)))
+    }
+
+    /// Returns the partition of a file, or `None` if its folders lack a partition column. Values
+    /// are parsed as readers parse them, so `hour=07` and `hour=7` are one partition.
+    fn partition(&self, file: &str) -> Option<Partition> {
+        let folder = |column: &FieldRef| {
+            let (name, text) = partition::values(file).find(|(name, _)| name == column.name())?;
+            let parsed = parse_value(column.data_type(), text.as_deref());
+            let respelled = parsed.and_then(|value| partition_folder(&name, &value).ok());
+            Some(respelled.unwrap_or_else(|| partition::folder(&name, text.as_deref())))
+        };
+        self.columns.iter().map(folder).collect()
+    }
+
+    fn conflict(&self, verb: &str, file: &str) -> Error {
+        Error::Invalid(format!(
+            "INSERT OVERWRITE of table '{}' conflicts with another job, which {verb} the file \
+             '{file}' while the query was reading the table. Nothing was replaced: run the \
+             statement again from the start when no other job writes to the table",
+            self.table
+        ))
+    }
+}

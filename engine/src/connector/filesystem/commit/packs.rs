@@ -1,0 +1,248 @@
+//! Names in the folder of a table's commits: single commits, and packs of ten, a hundred and more,
+//! so that a table of a hundred thousand commits is read from some dozens of files.
+//!
+//! ```text
+//! _commits/00000000000000000123                        the commit of this number
+//! _commits/00000000000000000100-00000000000000000109   all commits of these numbers
+//! ```
+//!
+//! A pack has the content of what it replaces, apart from files that are no part of the table any
+//! more. What it replaces is deleted some time after it was written, so that nobody who has seen the
+//! old names misses them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use object_store::ObjectMeta;
+use object_store::path::Path;
+
+use super::record::{Change, Commit};
+
+/// The folder of the commits.
+pub(crate) const FOLDER: &str = "_commits";
+/// The length of a number in a name.
+const DIGITS: usize = 20;
+/// How many packs, or commits, a pack replaces.
+const PACKED: u64 = 10;
+/// The most commits of a pack: larger ones would take a while to write, in the middle of a commit.
+const PACK_COMMITS_MAX: u64 = 10_000;
+/// How long what a pack has replaced stays.
+const GRACE: Duration = Duration::from_mins(10);
+
+/// The numbers of the commits of a file, from the first to the last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Numbers {
+    pub(crate) first: u64,
+    pub(crate) last: u64,
+}
+
+impl Numbers {
+    /// Returns the numbers of a single commit.
+    pub(crate) fn one(number: u64) -> Self {
+        Self { first: number, last: number }
+    }
+
+    /// Reads the name of a file relative to the table; `None` where it has no commits.
+    pub(crate) fn of_name(name: &str) -> Option<Self> {
+        let numbers = name.strip_prefix(FOLDER)?.strip_prefix('/')?;
+        let number = |text: &str| {
+            let is_number = text.len() == DIGITS && text.bytes().all(|byte| byte.is_ascii_digit());
+            is_number.then(|| text.parse().ok()).flatten()
+        };
+        match numbers.split_once('-') {
+            None => number(numbers).map(Self::one),
+            Some((first, last)) => Some(Self { first: number(first)?, last: number(last)? }),
+        }
+    }
+
+    /// Returns the file's name in the folder.
+    pub(crate) fn name(self) -> String {
+        let Self { first, last } = self;
+        if first == last {
+            format!("{first:0DIGITS$}")
+        } else {
+            format!("{first:0DIGITS$}-{last:0DIGITS$}")
+        }
+    }
+
+    /// Returns the packs that this commit is part of sooner or later, smallest first.
+    pub(crate) fn packs_of(number: u64) -> impl Iterator<Item = Self> {
+        let sizes = std::iter::successors(Some(PACKED), |size| Some(size * PACKED));
+        sizes.take_while(|size| *size <= PACK_COMMITS_MAX).map(move |size| {
+            let first = number / size * size;
+            Self { first, last: first + size - 1 }
+        })
+    }
+
+    /// Returns the files that may have this commit, smallest first.
+    pub(crate) fn holders_of(number: u64) -> impl DoubleEndedIterator<Item = Self> {
+        std::iter::once(Self::one(number)).chain(Self::packs_of(number).collect::<Vec<_>>())
+    }
+
+    /// Returns the packs that are due once this commit is there, smallest first.
+    pub(crate) fn packs_due(number: u64) -> impl Iterator<Item = Self> {
+        Self::packs_of(number).filter(move |pack| pack.last == number)
+    }
+
+    /// Returns the numbers of the files that a pack is made from.
+    pub(crate) fn parts(self) -> impl Iterator<Item = Self> {
+        let size = (self.last - self.first + 1) / PACKED;
+        (0..PACKED).map(move |part| {
+            let first = self.first + part * size;
+            Self { first, last: first + size - 1 }
+        })
+    }
+}
+
+/// Picks the files to read for all commits from number `next` on, in order and as few as can be.
+pub(crate) fn cover(files: &BTreeSet<Numbers>, next: u64) -> Vec<Numbers> {
+    let mut cover = Vec::new();
+    let mut next = next;
+    // Nobody deletes single commits but whoever replaces them: a number that is missing is none.
+    while let Some(found) = holder(files, next).or_else(|| {
+        let after = Numbers { first: next, last: u64::MAX };
+        files.range(after..).next().and_then(|file| holder(files, file.first))
+    }) {
+        cover.push(found);
+        next = found.last + 1;
+    }
+    cover
+}
+
+/// Returns the first commit of each range that a cover from number `next` on leaves out.
+pub(crate) fn gaps(cover: &[Numbers], next: u64) -> Vec<Numbers> {
+    let expected = std::iter::once(next).chain(cover.iter().map(|file| file.last + 1));
+    let gaps = expected.zip(cover).filter(|(expected, file)| file.first > *expected);
+    gaps.map(|(expected, _)| Numbers::one(expected)).collect()
+}
+
+/// Tells whether one of the files has a commit.
+pub(crate) fn holds(files: &BTreeSet<Numbers>, number: u64) -> bool {
+    holder(files, number).is_some()
+}
+
+/// Finds the file to read a commit from: the largest that begins with it, else the smallest that has it.
+fn holder(files: &BTreeSet<Numbers>, number: u64) -> Option<Numbers> {
+    let all = || Numbers::holders_of(number).filter(|file| files.contains(file));
+    all().rfind(|file| file.first == number).or_else(|| all().next())
+}
+
+/// Returns the files of a folder that a pack has replaced for long enough. All times are the store's.
+pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
+    let Some(now) = files.values().map(|file| file.last_modified).max() else { return Vec::new() };
+    let numbered = || files.iter().filter_map(|(name, file)| Some((file, Numbers::of_name(name)?)));
+    let is_old =
+        |file: &ObjectMeta| (now - file.last_modified).to_std().is_ok_and(|age| age >= GRACE);
+    let old = numbered().filter(|(file, _)| is_old(file));
+    let old: BTreeSet<Numbers> = old.map(|(_, numbers)| numbers).collect();
+    let is_replaced = |numbers: Numbers| {
+        let is_part_of = |pack: Numbers| pack != numbers && pack.last >= numbers.last;
+        Numbers::packs_of(numbers.first).any(|pack| is_part_of(pack) && old.contains(&pack))
+    };
+    let replaced = numbered().filter(|(_, numbers)| is_replaced(*numbers));
+    replaced.map(|(file, _)| file.location.clone()).collect()
+}
+
+/// Leaves out of a pack what the table no longer has: files that were replaced or rolled back,
+/// and commits without any, unless they are their author's last.
+pub(crate) fn without_effectless(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
+    let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
+    let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);
+    let roll_backs: Vec<Commit> = roll_backs.map(|(_, commit)| commit.clone()).collect();
+    let removed: BTreeSet<String> =
+        commits.iter().flat_map(|(_, commit)| commit.removes.clone()).collect();
+    for (index, (_, commit)) in commits.iter_mut().enumerate() {
+        commit.files.retain(|file| !removed.contains(&file.name));
+        let is_undone = roll_backs.iter().any(|roll_back| roll_back.undoes(commit));
+        if is_undone || overwritten.is_some_and(|overwritten| index < overwritten) {
+            (commit.files, commit.removes) = (Vec::new(), Vec::new());
+        }
+    }
+    let mut seen = BTreeSet::new();
+    let mut kept: Vec<_> = commits.into_iter().rev().collect();
+    kept.retain(|(_, commit)| {
+        let author = commit.author.as_ref().map(|author| (author.job.clone(), author.sink.clone()));
+        let is_last =
+            seen.insert((author, commit.change.replaces(), commit.change == Change::Overwrite));
+        is_last
+            || !commit.files.is_empty()
+            || !commit.removes.is_empty()
+            || commit.change == Change::RollBack
+    });
+    kept.reverse();
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn numbers(first: u64, last: u64) -> Numbers {
+        Numbers { first, last }
+    }
+
+    #[test]
+    fn names_are_read_as_they_are_written() {
+        for file in [Numbers::one(12), numbers(100, 199)] {
+            assert_eq!(Numbers::of_name(&format!("{FOLDER}/{}", file.name())), Some(file));
+        }
+        for name in [
+            "_commits/12",
+            "_commits/_held/00000000000000000012",
+            "x/_commits/00000000000000000012",
+        ] {
+            assert_eq!(Numbers::of_name(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_commit_completes_the_packs_that_end_with_it() {
+        let due = |number| Numbers::packs_due(number).collect::<Vec<_>>();
+        assert!(due(98).is_empty());
+        assert_eq!(due(109), [numbers(100, 109)]);
+        assert_eq!(due(199), [numbers(190, 199), numbers(100, 199)]);
+        assert_eq!(due(99_999).last(), Some(&numbers(90_000, 99_999)));
+        let parts: Vec<_> = numbers(100, 199).parts().collect();
+        assert_eq!((parts.len(), parts[0], parts[9]), (10, numbers(100, 109), numbers(190, 199)));
+        assert_eq!(numbers(10, 19).parts().nth(3), Some(Numbers::one(13)));
+    }
+
+    #[test]
+    fn the_fewest_files_are_read_that_have_all_commits() {
+        let singles = (95..=112).map(Numbers::one);
+        let packs = [numbers(0, 99), numbers(90, 99), numbers(100, 109)];
+        let files: BTreeSet<Numbers> = singles.chain(packs).collect();
+        let rest = [Numbers::one(110), Numbers::one(111), Numbers::one(112)];
+        assert_eq!(cover(&files, 0), [&[numbers(0, 99), numbers(100, 109)], &rest[..]].concat());
+        let from_97: Vec<_> = (97..=99).map(Numbers::one).collect();
+        assert_eq!(cover(&files, 97), [&from_97, &[numbers(100, 109)][..], &rest].concat());
+        // The single one has been deleted already.
+        assert_eq!(cover(&files, 93)[0], numbers(90, 99));
+        assert_eq!(cover(&files, 110), rest);
+        assert!(cover(&files, 113).is_empty());
+        assert_eq!(cover(&[Numbers::one(7)].into(), 0), [Numbers::one(7)]);
+        assert!(gaps(&cover(&files, 93), 93).is_empty());
+        assert_eq!(gaps(&[numbers(10, 19), Numbers::one(21)], 9), [9, 20].map(Numbers::one));
+    }
+
+    #[test]
+    fn what_a_pack_replaces_goes_after_a_while() {
+        let file = |numbers: Numbers, minutes: i64| {
+            let name = format!("{FOLDER}/{}", numbers.name());
+            let meta = ObjectMeta {
+                location: Path::from(name.as_str()),
+                last_modified: chrono::DateTime::from_timestamp(60 * minutes, 0).unwrap(),
+                size: 1,
+                e_tag: None,
+                version: None,
+            };
+            (name, meta)
+        };
+        let singles = (0..=20).map(|number| file(Numbers::one(number), 0));
+        let packs = [file(numbers(0, 9), 1), file(numbers(10, 19), 3), file(Numbers::one(21), 12)];
+        let files: BTreeMap<_, _> = singles.chain(packs).collect();
+        let expected: Vec<_> =
+            (0..=9).map(|number| file(Numbers::one(number), 0).1.location).collect();
+        assert_eq!(replaced(&files), expected, "the second pack is not old enough");
+    }
+}

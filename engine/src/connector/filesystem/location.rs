@@ -1,0 +1,366 @@
+//! Where a table's files are, and which they are.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
+
+use super::commit::log::{CommitLog, Since};
+use super::commit::packs::Numbers;
+use super::partition::unescape;
+use super::pattern::Pattern;
+use super::sink::writer::join;
+use super::system_data::{SystemData, is_system_data, is_system_directory};
+use crate::storage::Storage;
+use crate::{Error, Result};
+
+/// The scheme of files of the machine.
+pub(super) const FILE: &str = "file";
+/// The scheme of files of the cluster.
+pub(super) const SDFS: &str = "sdfs";
+/// How many files are deleted at once.
+const DELETES_AT_ONCE: usize = 8;
+
+/// The path of a table: a file, a directory or a pattern.
+#[derive(Clone)]
+pub(super) struct Place {
+    pub(super) store: Arc<dyn ObjectStore>,
+    /// The file or directory, or the directory that the pattern is relative to.
+    pub(super) path: Path,
+    pattern: Option<Pattern>,
+    scheme: String,
+    /// As it was written.
+    url: String,
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Place").field(&self.url).finish()
+    }
+}
+
+impl Place {
+    /// Finds the store of a URL. In those of files `%20` and its like stand for what they do in
+    /// URLs.
+    ///
+    /// # Errors
+    /// `Invalid` if the URL is malformed or leads into system data.
+    pub(super) fn resolve(url: &str, storage: &Storage) -> Result<Self> {
+        let (scheme, literal, pattern) = parts(url);
+        let (store, path) = storage.resolve(&format!("{scheme}://{literal}"))?;
+        if is_system_data(scheme, &path) {
+            return Err(Error::Invalid(format!(
+                "path '{url}' is reserved for system data, which no table can read or write: \
+                 choose another path"
+            )));
+        }
+        Ok(Self { store, path, pattern, scheme: scheme.to_owned(), url: url.to_owned() })
+    }
+
+    /// Tells whether it is a directory that the cluster fills with its own data.
+    pub(super) fn is_system_directory(&self) -> bool {
+        is_system_directory(&self.scheme, &self.path)
+    }
+
+    /// Returns the directories above this one, the root first.
+    pub(super) fn ancestors(&self) -> Vec<Self> {
+        let ancestor = |depth: usize| {
+            let path: Path = self.path.parts().take(depth).collect();
+            Self { url: self.display(&path), path, pattern: None, ..self.clone() }
+        };
+        (0..self.path.parts().count()).map(ancestor).collect()
+    }
+
+    /// Returns the path as people know it.
+    pub(super) fn display(&self, path: &Path) -> String {
+        match self.scheme.as_str() {
+            FILE => format!("/{path}"),
+            scheme => format!("{scheme}:///{path}"),
+        }
+    }
+
+    /// Returns the URL as it was written.
+    pub(super) fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Tells whether its files may be on other machines. Those of this one are read ahead by the system.
+    pub(super) fn is_remote(&self) -> bool {
+        self.scheme != FILE
+    }
+
+    /// Tells whether the path has wildcards.
+    pub(super) fn is_pattern(&self) -> bool {
+        self.pattern.is_some()
+    }
+
+    /// Returns the part of a path below this one, or the file's name where it is this one.
+    pub(super) fn relative<'a>(&self, path: &'a Path) -> &'a str {
+        let below = path.as_ref().strip_prefix(self.path.as_ref()).unwrap_or(path.as_ref());
+        match below.trim_start_matches('/') {
+            "" => path.filename().unwrap_or_default(),
+            below => below,
+        }
+    }
+
+    /// Lists the table's files: those that its commits name in their order, or all by name where there are no
+    /// commits. Names that begin with `_` or `.` are no part of a table.
+    ///
+    /// # Errors
+    /// `Invalid` where there is no file and no commit.
+    pub(super) async fn files(&self) -> Result<Vec<ObjectMeta>> {
+        let mut log = CommitLog::default();
+        let mut files = self.files_so_far(&mut log).await?;
+        if files.is_empty() && log.is_empty() {
+            return Err(self.nothing());
+        }
+        if log.is_empty() {
+            files.sort_unstable_by(|one, other| one.location.cmp(&other.location));
+        }
+        Ok(files)
+    }
+
+    /// Lists the table's files, in any order unless they are committed, of which there may be none yet. `log` has the commits
+    /// that were read before and gets those that were not.
+    pub(super) async fn files_so_far(&self, log: &mut CommitLog) -> Result<Vec<ObjectMeta>> {
+        // A table that is overwritten meanwhile may lose files between two looks at it.
+        const ATTEMPTS: usize = 4;
+        let mut gone = String::new();
+        for _ in 0..ATTEMPTS {
+            match self.try_files(log).await? {
+                Ok(files) => return Ok(files),
+                Err(missing) => gone = missing,
+            }
+        }
+        Err(Error::Invalid(format!("table at '{}' lacks its file '{gone}'", self.url)))
+    }
+
+    async fn try_files(&self, log: &mut CommitLog) -> Result<Result<Vec<ObjectMeta>, String>> {
+        if self.pattern.is_none()
+            && let Some(file) = self.head(&self.path).await?
+        {
+            return Ok(Ok(vec![file]));
+        }
+        let (mut all, system) = self.list_user_files(&self.path).await?;
+        let is_commit =
+            |file: &ObjectMeta| Numbers::of_name(self.relative(&file.location)).is_some();
+        if self.pattern.is_none() && all.iter().any(is_commit) {
+            let all = self.by_name(all);
+            if let Some(gone) = log.read_on(self, all.keys(), Since::LastOverwrite).await? {
+                return Ok(Err(gone));
+            }
+            return Ok(self.committed_files(log, &all, &system));
+        }
+        all.retain(|file| self.holds(self.relative(&file.location)));
+        Ok(Ok(all))
+    }
+
+    /// Finds the files of the commits, or one that is missing. The first commit of a table that
+    /// release 0.1.0 created may name system data, which is left out.
+    fn committed_files(
+        &self,
+        log: &CommitLog,
+        all: &BTreeMap<String, ObjectMeta>,
+        system: &SystemData,
+    ) -> Result<Vec<ObjectMeta>, String> {
+        let is_system = |name: &str| join(&self.path, name).is_ok_and(|it| system.contains(&it));
+        let find = |name: &str| match all.get(name) {
+            Some(file) => Some(Ok(file.clone())),
+            None => (!is_system(name)).then(|| Err(name.to_owned())),
+        };
+        log.visible().into_iter().filter_map(find).collect()
+    }
+
+    fn holds(&self, name: &str) -> bool {
+        !is_hidden(name) && self.pattern.as_ref().is_none_or(|pattern| pattern.matches(name))
+    }
+
+    fn nothing(&self) -> Error {
+        let url = &self.url;
+        let is_file = self.scheme == FILE;
+        let no_choice = if url.contains('{') {
+            "; '{' and '}' are part of a name and give no choice of names"
+        } else {
+            ""
+        };
+        let message = match &self.pattern {
+            Some(_) => format!("no file matches '{url}', {}", self.wildcard()),
+            None if self.is_system_directory() => {
+                format!("'{url}' has no files other than system data, which no table can read")
+            }
+            None if is_file && url.contains('%') => format!(
+                "'{url}' is neither a file nor a directory with files: it stands for '{}', and a \
+                    '%' that is part of a name is written %25",
+                self.display(&self.path)
+            ),
+            None => format!("'{url}' is neither a file nor a directory with files"),
+        };
+        Error::Invalid(message + no_choice)
+    }
+
+    /// Says what makes the path a pattern, and how that character is written as part of a name.
+    pub(super) fn wildcard(&self) -> String {
+        let kinds = [
+            ('[', "begins a set of characters", "%5B"),
+            ('?', "stands for any character", "%3F"),
+            ('*', "stands for any characters", "%2A"),
+        ];
+        let found = kinds.iter().find(|(wildcard, ..)| self.url.contains(*wildcard));
+        let (wildcard, means, code) = found.unwrap_or(&kinds[2]);
+        let literal =
+            if self.scheme == FILE { (*code).to_owned() } else { format!("[{wildcard}]") };
+        format!(
+            "a pattern in which '{wildcard}' {means}; a '{wildcard}' that is part of a name is \
+                written {literal}"
+        )
+    }
+
+    /// Returns what is known of a file, or `None` where there is none.
+    pub(super) async fn head(&self, path: &Path) -> Result<Option<ObjectMeta>> {
+        if path.is_root() {
+            return Ok(None);
+        }
+        match self.store.head(path).await {
+            Ok(meta) => Ok(Some(meta)),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(object_store::Error::NotSupported { source }) => {
+                Err(Error::Invalid(format!("'{}' {source}", self.display(path))))
+            }
+            Err(error) => Err(Error::storage(format!("look at '{}'", self.display(path)), error)),
+        }
+    }
+
+    /// Reads a small file whole; `None` where there is none.
+    pub(super) async fn get(&self, path: &Path) -> Result<Option<Bytes>> {
+        let found = match self.store.get(path).await {
+            Ok(found) => found.bytes().await,
+            Err(object_store::Error::NotFound { .. }) => return Ok(None),
+            Err(error) => Err(error),
+        };
+        let failed = |error| Error::storage(format!("read '{}'", self.display(path)), error);
+        found.map(Some).map_err(failed)
+    }
+
+    /// Deletes files, some of which may be gone.
+    pub(super) async fn delete(&self, paths: Vec<Path>) -> Result<()> {
+        let delete = |path: Path| async move {
+            match self.store.delete(&path).await {
+                Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+                Err(error) => {
+                    Err(Error::storage(format!("delete '{}'", self.display(&path)), error))
+                }
+            }
+        };
+        let deletes = futures::stream::iter(paths).map(delete).buffer_unordered(DELETES_AT_ONCE);
+        deletes.try_collect::<()>().await
+    }
+
+    /// Returns what a file keeps when it is renamed or grows, where the store knows such a thing;
+    /// else its path.
+    pub(super) fn identity_of(&self, file: &ObjectMeta) -> String {
+        let inode = file.e_tag.as_deref().filter(|_| self.scheme == FILE);
+        let inode = inode.and_then(|etag| etag.split_once('-')).map(|(inode, _)| inode);
+        inode.filter(|inode| *inode != "0").unwrap_or(file.location.as_ref()).to_owned()
+    }
+
+    /// Finds a file by its identity: under its name, or another one in the same directory.
+    pub(super) async fn find(&self, path: &Path, identity: &str) -> Result<Option<ObjectMeta>> {
+        let is_it = |file: &ObjectMeta| self.identity_of(file) == identity;
+        if let Some(file) = self.head(path).await?.filter(is_it) {
+            return Ok(Some(file));
+        }
+        Ok(self.beside(path).await?.into_iter().find(is_it))
+    }
+
+    /// Lists the files of the directory that a file is in.
+    pub(super) async fn beside(&self, path: &Path) -> Result<Vec<ObjectMeta>> {
+        let mut names: Vec<_> = path.parts().collect();
+        names.pop();
+        let directory = Path::from_iter(names);
+        let beside = self.store.list_with_delimiter(Some(&directory)).await;
+        let beside = beside.map_err(|error| {
+            Error::storage(format!("list '{}'", self.display(&directory)), error)
+        })?;
+        Ok(beside.objects)
+    }
+
+    /// Reads a part of the file that has this identity, also where it has been renamed since it was
+    /// looked at; `file` then gets its new name and etag. Returns `None` where it is gone.
+    pub(super) async fn read(
+        &self,
+        file: &mut ObjectMeta,
+        identity: &str,
+        range: Range<u64>,
+    ) -> Result<Option<Bytes>> {
+        loop {
+            let options = GetOptions::new().with_range(Some(range.clone()));
+            let found = self.store.get_opts(&file.location, options).await;
+            let failed =
+                |error| Error::storage(format!("read '{}'", self.display(&file.location)), error);
+            match found {
+                Ok(found) if self.identity_of(&found.meta) == identity => {
+                    file.e_tag.clone_from(&found.meta.e_tag);
+                    return found.bytes().await.map(Some).map_err(failed);
+                }
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(failed(error)),
+            }
+            let Some(elsewhere) = self.find(&file.location, identity).await? else {
+                return Ok(None);
+            };
+            file.location = elsewhere.location;
+        }
+    }
+
+    /// Lists the files below a directory by their names relative to the table, without system data.
+    pub(super) async fn list(&self, path: &Path) -> Result<BTreeMap<String, ObjectMeta>> {
+        Ok(self.by_name(self.list_user_files(path).await?.0))
+    }
+
+    /// Lists all files below the table's directory, and tells which of them are system data.
+    pub(super) async fn list_with_system_data(
+        &self,
+    ) -> Result<(BTreeMap<String, ObjectMeta>, SystemData)> {
+        let files = self.list_all(&self.path).await?;
+        let system = SystemData::among(&self.scheme, &files);
+        Ok((self.by_name(files), system))
+    }
+
+    async fn list_user_files(&self, path: &Path) -> Result<(Vec<ObjectMeta>, SystemData)> {
+        let mut files = self.list_all(path).await?;
+        let system = SystemData::among(&self.scheme, &files);
+        files.retain(|file| !system.contains(&file.location));
+        Ok((files, system))
+    }
+
+    fn by_name(&self, files: Vec<ObjectMeta>) -> BTreeMap<String, ObjectMeta> {
+        let files = files.into_iter();
+        files.map(|file| (self.relative(&file.location).to_owned(), file)).collect()
+    }
+
+    async fn list_all(&self, path: &Path) -> Result<Vec<ObjectMeta>> {
+        let files = self.store.list(Some(path)).try_collect::<Vec<_>>().await;
+        files.map_err(|error| Error::storage(format!("list '{}'", self.display(path)), error))
+    }
+}
+
+/// Takes a URL apart: its scheme, the path before its first wildcard, and what is left of it.
+pub(super) fn parts(url: &str) -> (&str, String, Option<Pattern>) {
+    let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
+    match Pattern::split(rest) {
+        (literal, pattern) if scheme == FILE => {
+            (scheme, unescape(&literal), pattern.map(Pattern::unescaped))
+        }
+        (literal, pattern) => (scheme, literal, pattern),
+    }
+}
+
+/// Tells whether a file, or a folder that it is in, is no part of the table.
+pub(super) fn is_hidden(name: &str) -> bool {
+    name.split('/').any(|segment| segment.starts_with(['_', '.']))
+}

@@ -1,0 +1,183 @@
+//! A file of a table that is being written.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use bytes::Bytes;
+use object_store::ObjectStore;
+use object_store::buffered::BufWriter;
+use object_store::path::Path;
+use tokio::io::AsyncWriteExt;
+
+use super::spool::{Spool, Stretch};
+use super::writer::Staged;
+use crate::connector::filesystem::commit::record::TableFile;
+use crate::format::Encoder;
+use crate::time::Instant;
+use crate::{Error, Result};
+
+/// Files up to this size are put whole, larger ones in parts of it.
+const UPLOAD_BYTES: usize = 8 << 20;
+
+/// A file that is being written.
+pub(crate) struct Part {
+    pub(crate) begun_at: Instant,
+    /// Its name until it is part of the table, relative to that.
+    staged: String,
+    /// Its name in the table.
+    name: String,
+    rows: u64,
+    /// Rows that wait in the spool for more, and their bytes there.
+    deferred: Vec<Stretch>,
+    deferred_bytes: u64,
+    encoder: Encoder,
+    content: Content,
+}
+
+impl Part {
+    pub(crate) fn new(
+        begun_at: Instant,
+        staged: String,
+        name: String,
+        encoder: Encoder,
+        content: Content,
+    ) -> Self {
+        Self {
+            begun_at,
+            staged,
+            name,
+            rows: 0,
+            deferred: Vec::new(),
+            deferred_bytes: 0,
+            encoder,
+            content,
+        }
+    }
+
+    /// Returns the number of bytes that have been encoded.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.content.bytes
+    }
+
+    /// Returns how much of the file is in memory, in bytes: what waits for its upload, and what
+    /// the encoder has not yet given out.
+    pub(crate) fn held_bytes(&self) -> u64 {
+        self.content.waiting_bytes as u64 + self.encoder.held_bytes()
+    }
+
+    /// Adds rows that lie in the spool, and returns how many bytes of such wait.
+    pub(crate) fn defer(&mut self, rows: Stretch) -> u64 {
+        self.deferred.push(rows);
+        self.deferred_bytes += rows.bytes as u64;
+        self.deferred_bytes
+    }
+
+    /// Encodes the rows that were deferred, and then some more.
+    pub(crate) async fn write(&mut self, more: Option<RecordBatch>, spool: &Spool) -> Result<()> {
+        self.deferred_bytes = 0;
+        for rows in
+            spool.get_rows(std::mem::take(&mut self.deferred)).await?.into_iter().chain(more)
+        {
+            self.rows += rows.num_rows() as u64;
+            self.content.push(self.encoder.encode(&rows)?);
+        }
+        self.content.send_whole_parts(spool).await
+    }
+
+    /// Returns what stays in memory until it is closed, in bytes.
+    pub(crate) fn footer_bytes(&self) -> usize {
+        self.encoder.footer_bytes() + size_of_val(&*self.deferred)
+    }
+
+    /// Frees its memory.
+    pub(crate) async fn put_away(&mut self, spool: &mut Spool) -> Result<()> {
+        self.content.push(self.encoder.flush()?);
+        self.content.put_away(spool).await
+    }
+
+    /// Ends the file, which is durable then.
+    pub(crate) async fn close(mut self, spool: &Spool) -> Result<Staged> {
+        self.write(None, spool).await?;
+        let Self { staged, name, rows, encoder, mut content, .. } = self;
+        content.push(encoder.finish()?);
+        let bytes = content.close(spool).await?;
+        Ok(Staged { name: staged, file: TableFile { name, rows: Some(rows), bytes } })
+    }
+}
+
+/// The bytes of a file on their way to its store.
+pub(crate) struct Content {
+    /// Gets whole parts until the end, so that it keeps none in memory.
+    upload: BufWriter,
+    /// The file as people know it.
+    display: String,
+    bytes: u64,
+    /// What waits for its upload: first what lies in the spool, then what is in memory.
+    spooled: Vec<Stretch>,
+    spooled_bytes: usize,
+    waiting: VecDeque<Bytes>,
+    waiting_bytes: usize,
+}
+
+impl Content {
+    pub(crate) fn new(store: Arc<dyn ObjectStore>, path: Path, display: String) -> Self {
+        Self {
+            upload: BufWriter::with_capacity(store, path, UPLOAD_BYTES),
+            display,
+            bytes: 0,
+            spooled: Vec::new(),
+            spooled_bytes: 0,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+        }
+    }
+
+    fn push(&mut self, bytes: Vec<u8>) {
+        if !bytes.is_empty() {
+            self.bytes += bytes.len() as u64;
+            self.waiting_bytes += bytes.len();
+            self.waiting.push_back(bytes.into());
+        }
+    }
+
+    async fn put_away(&mut self, spool: &mut Spool) -> Result<()> {
+        if self.waiting_bytes > 0 {
+            self.spooled.push(spool.put(self.waiting.drain(..).collect()).await?);
+            self.spooled_bytes += std::mem::take(&mut self.waiting_bytes);
+        }
+        Ok(())
+    }
+
+    async fn send_whole_parts(&mut self, spool: &Spool) -> Result<()> {
+        let parts = (self.spooled_bytes + self.waiting_bytes) / UPLOAD_BYTES;
+        if parts > 0 { self.send(parts * UPLOAD_BYTES, spool).await } else { Ok(()) }
+    }
+
+    async fn close(mut self, spool: &Spool) -> Result<u64> {
+        self.send(self.spooled_bytes + self.waiting_bytes, spool).await?;
+        let closed = self.upload.shutdown().await;
+        closed.map_err(|error| Error::io(format!("write '{}'", self.display), error))?;
+        Ok(self.bytes)
+    }
+
+    /// Uploads the first `bytes` of what waits.
+    async fn send(&mut self, mut bytes: usize, spool: &Spool) -> Result<()> {
+        for content in spool.get(std::mem::take(&mut self.spooled)).await?.into_iter().rev() {
+            self.waiting.push_front(content);
+        }
+        self.waiting_bytes += std::mem::take(&mut self.spooled_bytes);
+        self.waiting_bytes -= bytes;
+        while bytes > 0
+            && let Some(mut next) = self.waiting.pop_front()
+        {
+            if next.len() > bytes {
+                self.waiting.push_front(next.split_off(bytes));
+            }
+            bytes -= next.len();
+            let put = self.upload.put(next).await;
+            put.map_err(|error| Error::storage(format!("write '{}'", self.display), error))?;
+        }
+        Ok(())
+    }
+}

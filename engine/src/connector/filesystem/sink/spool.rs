@@ -1,0 +1,140 @@
+//! Content that waits for its upload on this machine's disk, so that a table of many partitions
+//! needs no memory for each of them.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom, Write};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arrow::array::RecordBatch;
+use arrow::error::ArrowError;
+use arrow::ipc::reader::StreamReader;
+use arrow::ipc::writer::StreamWriter;
+use bytes::Bytes;
+
+use crate::{Error, Result, views};
+
+/// A file without a name in the directory for temporary ones. It is made when it is needed and goes
+/// with whoever has it.
+#[derive(Default)]
+pub(crate) struct Spool {
+    file: Arc<Mutex<Option<File>>>,
+    /// Where the next stretch begins.
+    end: u64,
+}
+
+/// Where content lies in a spool.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stretch {
+    start: u64,
+    pub(crate) bytes: usize,
+}
+
+impl Spool {
+    /// Puts content away, which is one stretch then.
+    pub(crate) async fn put(&mut self, content: Vec<Bytes>) -> Result<Stretch> {
+        let start = self.end;
+        let bytes = content.iter().map(Bytes::len).sum();
+        self.with_file(move |file| {
+            if start == 0 {
+                // What was there is not needed any more.
+                file.set_len(0)?;
+            }
+            file.seek(SeekFrom::Start(start))?;
+            content.iter().try_for_each(|part| file.write_all(part))
+        })
+        .await?;
+        self.end += bytes as u64;
+        Ok(Stretch { start, bytes })
+    }
+
+    /// Puts batches away, each of which is a stretch then.
+    pub(crate) async fn put_rows(&mut self, batches: &[RecordBatch]) -> Result<Vec<Stretch>> {
+        let encode = |rows: &RecordBatch| {
+            let mut writer = StreamWriter::try_new(Vec::new(), rows.schema_ref())?;
+            writer.write(&views::compact(rows))?;
+            writer.into_inner().map(Bytes::from)
+        };
+        let content: Vec<Bytes> =
+            batches.iter().map(encode).collect::<Result<_, _>>().map_err(unfit)?;
+        let lengths: Vec<usize> = content.iter().map(Bytes::len).collect();
+        let mut end = self.put(content).await?.start;
+        let next = |bytes: usize| {
+            let start = end;
+            end += bytes as u64;
+            Stretch { start, bytes }
+        };
+        Ok(lengths.into_iter().map(next).collect())
+    }
+
+    /// Returns the batches of such stretches.
+    pub(crate) async fn get_rows(&self, stretches: Vec<Stretch>) -> Result<Vec<RecordBatch>> {
+        let mut batches = Vec::new();
+        for content in self.get(stretches).await? {
+            batches.extend(StreamReader::try_new(&*content, None).map_err(unfit)?);
+        }
+        batches.into_iter().collect::<Result<_, _>>().map_err(unfit)
+    }
+
+    /// Returns the content of stretches.
+    pub(crate) async fn get(&self, stretches: Vec<Stretch>) -> Result<Vec<Bytes>> {
+        if stretches.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.with_file(move |file| {
+            let read = |Stretch { start, bytes }| {
+                let mut content = vec![0; bytes];
+                file.seek(SeekFrom::Start(start))?;
+                file.read_exact(&mut content)?;
+                Ok(content.into())
+            };
+            stretches.into_iter().map(read).collect()
+        })
+        .await
+    }
+
+    /// Forgets all stretches.
+    pub(crate) fn clear(&mut self) {
+        self.end = 0;
+    }
+
+    async fn with_file<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut File) -> std::io::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let file = Arc::clone(&self.file);
+        let done = crate::spawn_blocking(&tokio::runtime::Handle::current(), move || {
+            // A file is whole whatever happened to whoever had it.
+            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            let file = match &mut *file {
+                Some(file) => file,
+                none => none.insert(tempfile::tempfile()?),
+            };
+            work(file)
+        });
+        let done = done.await.unwrap_or_else(|error| Err(error.into()));
+        let directory = std::env::temp_dir();
+        done.map_err(|error| {
+            Error::io(format!("keep rows of partitions in '{}'", directory.display()), error)
+        })
+    }
+}
+
+fn unfit(error: ArrowError) -> Error {
+    Error::compute("keep rows of partitions", error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn stretches_come_back_in_any_order() {
+        let mut spool = Spool::default();
+        let first = spool.put(vec!["ab".into(), "c".into()]).await.unwrap();
+        let second = spool.put(vec!["defg".into()]).await.unwrap();
+        assert_eq!(spool.get(vec![second, first]).await.unwrap(), ["defg", "abc"]);
+        spool.clear();
+        let third = spool.put(vec!["x".into()]).await.unwrap();
+        assert_eq!(spool.get(vec![third]).await.unwrap(), ["x"]);
+    }
+}

@@ -1,0 +1,330 @@
+//! Writes the rows of one subtask into staged files.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use futures::{StreamExt, TryStreamExt};
+use object_store::path::Path;
+use serde_json::{Value, json};
+
+use super::name_limits::{check_length, check_not_a_file};
+use super::part::{Content, Part};
+use super::spool::Spool;
+use crate::batch::Batch;
+use crate::connector::filesystem::commit::record::TableFile;
+use crate::connector::filesystem::commit::version::check_version;
+use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::partition::commit::{PartitionCommit, check_folder};
+use crate::connector::filesystem::partition::partitioner::Partitioner;
+use crate::connector::{Committable, SinkWriter};
+use crate::format::{Compression, Encoder};
+use crate::time::{ClockRef, Watermark};
+use crate::{Epoch, Error, Result};
+
+/// The folder of files that have not been committed.
+pub(crate) const STAGING: &str = "_staging";
+/// The version of committables.
+const VERSION: u64 = 1;
+/// How much a writer holds in memory of all its open files, at most. Beyond it they wait on the disk of the
+/// machine, half of it at a time: less memory means more ways to the disk, and smaller row groups.
+const HELD_BYTES_MAX: u64 = 32 << 20;
+/// How many files keep their encoders between two writes. With more, rows are gathered first: an encoder takes
+/// more memory and time than the few rows that a batch has for it.
+const ENCODERS_MAX: usize = 64;
+/// How much of a partition then waits on the disk until it is encoded, in bytes: each time makes a row group.
+const DEFERRED_BYTES: u64 = 4 << 20;
+/// How many files are ended side by side: with each comes a wait for its store.
+const CLOSED_AT_ONCE: usize = 8;
+
+/// A file that is complete but not part of the table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Staged {
+    /// Its name now, relative to the table.
+    pub(crate) name: String,
+    /// What it becomes.
+    pub(crate) file: TableFile,
+}
+
+impl Staged {
+    pub(crate) fn to_json(&self) -> Value {
+        json!({ "staged": self.name, "becomes": self.file.to_json() })
+    }
+
+    pub(crate) fn of_json(value: &Value) -> Option<Self> {
+        Some(Self {
+            name: value.get("staged")?.as_str()?.to_owned(),
+            file: TableFile::of_json(value.get("becomes")?)?,
+        })
+    }
+}
+
+/// What a writer makes ready.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Ready {
+    File(Staged),
+    /// How far time was, where it matters to partitions; `None` where the writer was idle.
+    Time(Option<Watermark>),
+}
+
+impl Ready {
+    fn to_committable(&self) -> Committable {
+        let mut json = match self {
+            Self::File(staged) => staged.to_json(),
+            Self::Time(time) => json!({ "watermark": time.map(|Watermark(ms)| ms) }),
+        };
+        json["version"] = VERSION.into();
+        Committable(json.to_string())
+    }
+
+    pub(crate) fn parse(committable: &Committable) -> Result<Self> {
+        let value: Option<Value> = serde_json::from_str(&committable.0).ok();
+        if let Some(value) = &value {
+            check_version(value, VERSION, "the checkpoint's record of a staged file")?;
+        }
+        let time = || match value.as_ref()?.get("watermark")? {
+            Value::Null => Some(None),
+            ms => ms.as_i64().map(|ms| Some(Watermark(ms))),
+        };
+        let staged = || Staged::of_json(value.as_ref()?);
+        let ready = time().map(Self::Time).or_else(|| staged().map(Self::File));
+        ready.ok_or_else(|| Error::Restore {
+            what: format!("committable {}", committable.0),
+            reason: "it is no staged file".to_owned(),
+        })
+    }
+}
+
+/// Which files a writer makes.
+pub(crate) struct Names {
+    /// The folder of its staged files, relative to the table.
+    pub(crate) staging: String,
+    /// What is unique to the writer among all that ever write the table.
+    pub(crate) writer: String,
+}
+
+/// Writes one file for each partition, and new ones after each checkpoint.
+pub(crate) struct TableWriter {
+    place: Place,
+    options: Options,
+    clock: ClockRef,
+    schema: SchemaRef,
+    partitioner: Partitioner,
+    names: Names,
+    /// The files that are being written, by folder.
+    parts: BTreeMap<String, Part>,
+    spool: Spool,
+    held_bytes_max: u64,
+    /// Rows that are in no file yet, and their bytes.
+    gathered: Vec<RecordBatch>,
+    gathered_bytes: usize,
+    closed: Vec<Staged>,
+    /// The number of files begun.
+    begun: u64,
+}
+
+impl TableWriter {
+    pub(crate) fn new(
+        place: Place,
+        options: Options,
+        clock: ClockRef,
+        schema: &SchemaRef,
+        partition_by: &[usize],
+        names: Names,
+    ) -> Result<Self> {
+        Ok(Self {
+            place,
+            options,
+            clock,
+            schema: Arc::clone(schema),
+            partitioner: Partitioner::new(schema, partition_by)?,
+            names,
+            parts: BTreeMap::new(),
+            spool: Spool::default(),
+            held_bytes_max: HELD_BYTES_MAX,
+            gathered: Vec::new(),
+            gathered_bytes: 0,
+            closed: Vec::new(),
+            begun: 0,
+        })
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.parts.len() > ENCODERS_MAX
+    }
+
+    async fn write_gathered(&mut self) -> Result<()> {
+        self.gathered_bytes = 0;
+        let rows = match &*std::mem::take(&mut self.gathered) {
+            [] => return Ok(()),
+            [rows] => rows.clone(),
+            several => concat_batches(&self.schema, several)
+                .map_err(|error| Error::compute("write rows into a table", error))?,
+        };
+        let (folders, batches): (Vec<_>, Vec<_>) =
+            self.partitioner.split(&rows)?.into_iter().unzip();
+        for folder in &folders {
+            if !self.parts.contains_key(folder) {
+                check_folder(self.options.commit.as_ref(), folder)?;
+                let part = self.begin(folder)?;
+                check_not_a_file(&self.place, folder).await?;
+                self.parts.insert(folder.clone(), part);
+            }
+        }
+        if self.is_crowded() {
+            let enough = DEFERRED_BYTES.min(self.options.file_bytes);
+            for (folder, rows) in folders.into_iter().zip(self.spool.put_rows(&batches).await?) {
+                if self.parts.get_mut(&folder).is_none_or(|part| part.defer(rows) >= enough) {
+                    self.write_part(folder, None).await?;
+                }
+            }
+        } else {
+            for (folder, rows) in folders.into_iter().zip(batches) {
+                self.write_part(folder, Some(rows)).await?;
+            }
+        }
+        self.put_away().await
+    }
+
+    async fn write_part(&mut self, folder: String, rows: Option<RecordBatch>) -> Result<()> {
+        let is_crowded = self.is_crowded();
+        let Some(part) = self.parts.get_mut(&folder) else {
+            return Err(Error::Internal("a file that was just begun is gone".to_owned()));
+        };
+        part.write(rows, &self.spool).await?;
+        if is_crowded {
+            part.put_away(&mut self.spool).await?;
+        }
+        if part.bytes() >= self.options.file_bytes {
+            self.close(vec![folder]).await?;
+        }
+        Ok(())
+    }
+
+    /// Where files hold too much, frees half of the memory that they may, those first that hold most of it.
+    async fn put_away(&mut self) -> Result<()> {
+        let mut held = self.held_bytes();
+        if self.parts.len() < 2 || held <= self.held_bytes_max {
+            return Ok(());
+        }
+        let mut parts: Vec<_> = self.parts.values_mut().collect();
+        parts.sort_by_key(|part| std::cmp::Reverse(part.held_bytes()));
+        for part in parts {
+            if held <= self.held_bytes_max / 2 {
+                break;
+            }
+            held -= part.held_bytes();
+            part.put_away(&mut self.spool).await?;
+        }
+        Ok(())
+    }
+
+    /// Closes the files that were begun too long ago.
+    async fn close_old(&mut self) -> Result<()> {
+        let Some(interval) = self.options.rollover else { return Ok(()) };
+        let limit = self.clock.instant() - interval;
+        let old = self.parts.iter().filter(|(_, part)| part.begun_at <= limit);
+        let old = old.map(|(folder, _)| folder.clone()).collect::<Vec<_>>();
+        self.close(old).await
+    }
+
+    fn held_bytes(&self) -> u64 {
+        self.parts.values().map(Part::held_bytes).sum()
+    }
+
+    fn begin(&mut self, folder: &str) -> Result<Part> {
+        let number = self.begun;
+        self.begun += 1;
+        let compression = self.options.compression.unwrap_or(Compression::None);
+        let extension = format!("{}{}", self.options.format.name(), compression.extension());
+        let Names { staging, writer } = &self.names;
+        let slash = if folder.is_empty() { "" } else { "/" };
+        let staged = format!("{staging}/{writer}-{number}.{extension}");
+        let path = join(&self.place.path, &staged)?;
+        let (store, schema) = (Arc::clone(&self.place.store), self.partitioner.schema());
+        let Options { format, csv, .. } = &self.options;
+        let encoder = Encoder::new(*format, csv, compression, schema)?;
+        let display = self.place.display(&path);
+        let content = Content::new(store, path, display);
+        let name = format!("{folder}{slash}part-{writer}-{number}.{extension}");
+        check_length(&self.place, &name)?;
+        if let Some(commit) = &self.options.commit {
+            check_length(&self.place, &format!("{folder}/{}", commit.success_file))?;
+        }
+        Ok(Part::new(self.clock.instant(), staged, name, encoder, content))
+    }
+
+    /// Ends the files of folders.
+    async fn close(&mut self, folders: Vec<String>) -> Result<()> {
+        let parts = folders.into_iter().filter_map(|folder| self.parts.remove(&folder));
+        let ended: Vec<_> = parts.map(|part| part.close(&self.spool)).collect();
+        let ended = futures::stream::iter(ended).buffered(CLOSED_AT_ONCE);
+        self.closed.extend(ended.try_collect::<Vec<_>>().await?);
+        if self.parts.is_empty() {
+            self.spool.clear();
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl SinkWriter for TableWriter {
+    async fn write(&mut self, batch: Batch) -> Result<()> {
+        let (rows, weights) = batch.into_parts();
+        if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
+            let url = self.place.url();
+            return Err(Error::Internal(format!(
+                "a row was to be taken back from files at '{url}'"
+            )));
+        }
+        // The query's names give way to the table's.
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec())
+            .map_err(|error| Error::compute("write rows into a table", error))?;
+        self.close_old().await?;
+        // With the texts of rows that were left out, which a view keeps.
+        self.gathered_bytes += rows.get_array_memory_size();
+        self.gathered.push(rows);
+        let waits = self.is_crowded() && (self.gathered_bytes as u64) < self.held_bytes_max / 4;
+        if waits { Ok(()) } else { self.write_gathered().await }
+    }
+
+    async fn prepare(
+        &mut self,
+        _epoch: Epoch,
+        watermark: Option<Watermark>,
+    ) -> Result<Vec<Committable>> {
+        self.write_gathered().await?;
+        self.close(self.parts.keys().cloned().collect()).await?;
+        let closed = std::mem::take(&mut self.closed);
+        let mut ready: Vec<_> =
+            closed.into_iter().map(|file| Ready::File(file).to_committable()).collect();
+        if self.options.commit.as_ref().is_some_and(PartitionCommit::follows_time) {
+            ready.push(Ready::Time(watermark).to_committable());
+        }
+        Ok(ready)
+    }
+
+    fn limit_memory(&mut self, bytes: usize) {
+        self.held_bytes_max = HELD_BYTES_MAX.min(bytes as u64);
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let footers: usize = self.parts.values().map(Part::footer_bytes).sum();
+        self.held_bytes() as usize + footers + self.gathered_bytes
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        self.close_old().await
+    }
+}
+
+/// Returns the path of a name relative to the table.
+pub(crate) fn join(table: &Path, name: &str) -> Result<Path> {
+    let path = if table.is_root() { name.to_owned() } else { format!("{table}/{name}") };
+    Path::parse(&path)
+        .map_err(|error| Error::storage(format!("name the file '{path}'"), error.into()))
+}

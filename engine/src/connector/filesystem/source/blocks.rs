@@ -1,0 +1,286 @@
+//! The content of a text, block by block.
+
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+use object_store::ObjectMeta;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::options::Options;
+use crate::format::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
+use crate::storage::InputBlocks;
+use crate::{Error, Result};
+
+/// How much of a file is fetched at once: enough to make fetching cheap, little enough for a
+/// task that reads hundreds of files side by side.
+const BLOCK_BYTES: u64 = 1 << 20;
+/// How much is fetched first: few rows may be wanted, and many files are small.
+const FIRST_BLOCK_BYTES: u64 = 128 << 10;
+/// How much of a compressed file is decompressed at once: the decompressor may take less.
+const STEP_BYTES: usize = 64 << 10;
+
+/// Fetches and decompresses a text from a place in its content on.
+pub(crate) struct Blocks {
+    origin: Origin,
+    fetched: Bytes,
+    /// How large the block was that was fetched last.
+    fetched_bytes: usize,
+    decompressor: Option<Decompressor>,
+    /// How much content is still to be passed over, and how much is wanted after that.
+    skip: u64,
+    left: u64,
+    ended: bool,
+}
+
+/// Where a text comes from.
+enum Origin {
+    /// With its next block, where that is being fetched.
+    File(Box<FileBlocks>, Option<Ahead>),
+    /// As it comes, though only whole records: what has been read must not wait for the rest of one.
+    Input(InputBlocks, WholeRecords),
+}
+
+/// Holds the beginning of a record back until its end has come.
+struct WholeRecords {
+    ends: RecordEnds,
+    begun: Vec<u8>,
+}
+
+impl WholeRecords {
+    /// Takes the next block and returns the records that are whole, if there are any. Without a block
+    /// the last one is.
+    fn push(&mut self, block: Option<&Bytes>) -> Option<Bytes> {
+        let begun = self.begun.len();
+        self.begun.extend_from_slice(block.map(|block| &block[..]).unwrap_or_default());
+        let end = match block.map(|block| self.ends.push(block)) {
+            Some(Some(end)) => begun + end,
+            Some(None) if self.begun.len() <= RECORD_BYTES_MAX => return None,
+            // The decoder applies the limit on the length of a record.
+            Some(None) | None => self.begun.len(),
+        };
+        let rest = self.begun.split_off(end);
+        let whole = std::mem::replace(&mut self.begun, rest);
+        (!whole.is_empty()).then(|| whole.into())
+    }
+}
+
+/// A block that is fetched while the one before it is decoded, and the file after it.
+type Ahead = AbortOnDropHandle<Result<(Option<Bytes>, FileBlocks)>>;
+
+/// Fetches a file.
+#[derive(Clone)]
+struct FileBlocks {
+    place: Place,
+    meta: ObjectMeta,
+    /// What the file keeps when it is renamed.
+    identity: String,
+    /// The etag that it has to keep, where nothing else tells it from a file that replaces it.
+    etag: Option<String>,
+    /// The next byte of the file to fetch, and the first that is not wanted.
+    next: u64,
+    end: u64,
+    block_bytes: u64,
+}
+
+impl Blocks {
+    /// Fetches this range of the content of a file.
+    pub(crate) fn of_file(
+        place: &Place,
+        meta: ObjectMeta,
+        options: &Options,
+        content: Range<u64>,
+    ) -> Result<Self> {
+        let compression = options.compression_of(meta.location.as_ref());
+        let (skip, left) = (content.start, content.end.saturating_sub(content.start));
+        let plain = compression == Compression::None;
+        let file = FileBlocks {
+            identity: place.identity_of(&meta),
+            place: place.clone(),
+            etag: meta.e_tag.clone().filter(|_| place.is_remote() && !options.follow),
+            end: if plain { meta.size.min(content.end) } else { meta.size },
+            meta,
+            next: if plain { skip } else { 0 },
+            block_bytes: FIRST_BLOCK_BYTES,
+        };
+        let mut blocks = Self::new(Origin::File(Box::new(file), None), compression)?;
+        (blocks.skip, blocks.left) = (if plain { 0 } else { skip }, left);
+        Ok(blocks)
+    }
+
+    /// Takes what comes from the standard input or a pipe.
+    pub(crate) fn of_input(
+        input: InputBlocks,
+        compression: Compression,
+        ends: RecordEnds,
+    ) -> Result<Self> {
+        let records = WholeRecords { ends, begun: Vec::new() };
+        Self::new(Origin::Input(input, records), compression)
+    }
+
+    fn new(origin: Origin, compression: Compression) -> Result<Self> {
+        let plain = compression == Compression::None;
+        Ok(Self {
+            origin,
+            fetched: Bytes::new(),
+            fetched_bytes: 0,
+            decompressor: if plain { None } else { Some(Decompressor::new(compression)?) },
+            skip: 0,
+            left: u64::MAX,
+            ended: false,
+        })
+    }
+
+    /// Returns the next block, or `None` at the end. Dropping the future loses nothing.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
+        loop {
+            let block = self.next_block().await?;
+            let Origin::Input(_, records) = &mut self.origin else { return Ok(block) };
+            let whole = records.push(block.as_ref());
+            if whole.is_some() || block.is_none() {
+                return Ok(whole);
+            }
+        }
+    }
+
+    async fn next_block(&mut self) -> Result<Option<Bytes>> {
+        while self.left > 0 {
+            // One fetched block may decompress for seconds.
+            tokio::task::coop::consume_budget().await;
+            if self.fetched.is_empty() {
+                self.fetch().await?;
+            }
+            let content = self
+                .decompress()
+                .map_err(|error| Error::io(format!("decompress '{}'", self.name()), error))?;
+            match content {
+                None => return Ok(None),
+                Some(content) => {
+                    let content = self.wanted(content);
+                    if !content.is_empty() {
+                        return Ok(Some(content));
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Fetches a range of the same file again. Returns `None` unless it is an uncompressed file.
+    pub(crate) fn again(&self, range: Range<u64>) -> Option<Self> {
+        let (Origin::File(file, _), None) = (&self.origin, &self.decompressor) else { return None };
+        let file = FileBlocks { next: range.start, end: range.end, ..FileBlocks::clone(file) };
+        Self::new(Origin::File(Box::new(file), None), Compression::None).ok()
+    }
+
+    /// Tells whether nobody knows when the next block comes.
+    pub(crate) fn is_live(&self) -> bool {
+        matches!(self.origin, Origin::Input(..))
+    }
+
+    /// Returns how much of the file is still to be fetched, in bytes.
+    pub(crate) fn unfetched_bytes(&self) -> u64 {
+        match &self.origin {
+            Origin::File(file, _) => file.meta.size.saturating_sub(file.next).min(self.left),
+            Origin::Input(..) => 0,
+        }
+    }
+
+    /// Returns the bytes that are in memory of what was fetched.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let is_ahead = matches!(self.origin, Origin::File(_, Some(_)));
+        self.fetched_bytes + if is_ahead { BLOCK_BYTES as usize } else { 0 }
+    }
+
+    async fn fetch(&mut self) -> Result<()> {
+        let block = match &mut self.origin {
+            Origin::File(file, ahead) => file.next(ahead).await?,
+            Origin::Input(input, _) => input.next().await?,
+        };
+        if let Some(block) = block {
+            self.fetched_bytes = block.len();
+            self.fetched = block;
+        }
+        Ok(())
+    }
+
+    fn name(&self) -> String {
+        match &self.origin {
+            Origin::File(file, _) => file.name(),
+            Origin::Input(blocks, _) => blocks.input.to_string(),
+        }
+    }
+
+    /// Returns content of what has been fetched, `None` at the end.
+    fn decompress(&mut self) -> std::io::Result<Option<Bytes>> {
+        let Some(decompressor) = &mut self.decompressor else {
+            let block = std::mem::take(&mut self.fetched);
+            return Ok((!block.is_empty()).then_some(block));
+        };
+        if !self.fetched.is_empty() {
+            let bytes = self.fetched.len().min(STEP_BYTES);
+            let mut step = &self.fetched[..bytes];
+            let content = decompressor.push(&mut step)?;
+            let taken = bytes - step.len();
+            self.fetched.advance(taken);
+            return Ok(Some(content.into()));
+        }
+        if std::mem::replace(&mut self.ended, true) {
+            return Ok(None);
+        }
+        decompressor.finish().map(|content| Some(content.into()))
+    }
+
+    /// Returns what is wanted of the content that comes next.
+    fn wanted(&mut self, mut content: Bytes) -> Bytes {
+        let passed = self.skip.min(content.len() as u64);
+        self.skip -= passed;
+        let mut content = content.split_off(passed as usize);
+        content.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
+        self.left -= content.len() as u64;
+        content
+    }
+}
+
+impl FileBlocks {
+    /// Returns the next block. From the second on, that after it is fetched ahead where the file is remote.
+    async fn next(&mut self, ahead: &mut Option<Ahead>) -> Result<Option<Bytes>> {
+        let is_first = self.block_bytes == FIRST_BLOCK_BYTES;
+        let block;
+        if let Some(fetch) = ahead {
+            let fetched = fetch.await.map_err(|error| Error::io("read ahead", error.into()));
+            *ahead = None;
+            (block, *self) = fetched??;
+        } else {
+            block = self.fetch().await?;
+        }
+        if self.place.is_remote() && !is_first && self.next < self.end {
+            let mut file = self.clone();
+            let fetch = tokio::spawn(async move { Ok((file.fetch().await?, file)) });
+            *ahead = Some(AbortOnDropHandle::new(fetch));
+        }
+        Ok(block)
+    }
+
+    async fn fetch(&mut self) -> Result<Option<Bytes>> {
+        let end = self.end.min(self.next.saturating_add(self.block_bytes));
+        if self.next >= end {
+            return Ok(None);
+        }
+        let block = self.place.read(&mut self.meta, &self.identity, self.next..end).await?;
+        let is_the_same = self.etag.is_none() || self.etag == self.meta.e_tag;
+        let block = block.filter(|_| is_the_same).ok_or_else(|| self.gone())?;
+        self.next = end;
+        self.block_bytes = BLOCK_BYTES;
+        Ok(Some(block))
+    }
+
+    /// Returns the name for people.
+    fn name(&self) -> String {
+        self.place.display(&self.meta.location)
+    }
+
+    fn gone(&self) -> Error {
+        Error::Invalid(format!("file '{}' was replaced or removed while it was read", self.name()))
+    }
+}

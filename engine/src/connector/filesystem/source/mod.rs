@@ -1,0 +1,260 @@
+//! Reads a table's files, a split each, which readers may share.
+
+mod blocks;
+pub(crate) mod pieces;
+pub(crate) mod position;
+pub(crate) mod pushdown;
+pub(crate) mod reader;
+pub(crate) mod tail;
+#[cfg(test)]
+pub(crate) mod tests;
+mod text_content;
+mod text_pieces;
+mod text_reader;
+
+use std::sync::Arc;
+
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use object_store::ObjectMeta;
+use object_store::path::Path;
+
+use self::pieces::{EndedPiece, FilePieces};
+use self::position::Position;
+use self::pushdown::Conditions;
+use self::reader::{EndedReader, FileReader, OpenFile, Opened, Wanted};
+use self::text_reader::{TextFile, TextOrigin};
+use super::commit::log::CommitLog;
+use super::location::Place;
+use super::options::{CHANGELOG_MODE, Options};
+use super::watch::follow::{GuardedPieces, LogWatch};
+use super::watch::monitor::{self, FolderWatch, Pace};
+use crate::connector::{
+    ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
+};
+use crate::format::Format;
+use crate::graph::SourceSpec;
+use crate::storage::{Input, Storage};
+use crate::time::ClockRef;
+use crate::{Error, Result};
+
+/// Reads a table's files.
+#[derive(Debug)]
+pub struct FilesystemSource {
+    options: Options,
+    /// What it reads in place of files.
+    input: Option<Input>,
+    table_schema: SchemaRef,
+    schema: SchemaRef,
+    conditions: Conditions,
+    /// The last three columns of a table of upserts, which say in which order its rows came.
+    order_columns: Option<[String; 3]>,
+    limit: Option<u64>,
+    has_watermark: bool,
+    storage: Storage,
+    clock: ClockRef,
+}
+
+impl FilesystemSource {
+    /// Makes the source of the columns in `spec.schema`.
+    ///
+    /// # Errors
+    /// `Invalid` where an option is missing or wrong, or the format cannot hold a column.
+    pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
+        let options = Options::parse(&spec.options)?;
+        if let Some(filter) = spec.filters.first()
+            && options.format != Format::Parquet
+        {
+            return Err(Error::Invalid(format!(
+                "files that are not parquet are not read by the filter {filter}"
+            )));
+        }
+        let input = options.input()?;
+        for field in spec.table_schema.fields() {
+            options.format.check_column(field)?;
+        }
+        let mode = spec.options.get(CHANGELOG_MODE);
+        let has_upserts = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"));
+        let last = spec.table_schema.fields().last_chunk::<3>().filter(|_| has_upserts);
+        Ok(Self {
+            order_columns: last.map(|fields| fields.each_ref().map(|field| field.name().clone())),
+            options,
+            input,
+            table_schema: Arc::clone(&spec.table_schema),
+            schema: Arc::clone(&spec.schema),
+            conditions: Conditions::new(&spec.filters, &spec.table_schema),
+            limit: spec.limit,
+            has_watermark: spec.watermark.is_some(),
+            storage: context.storage.clone(),
+            clock: Arc::clone(&context.clock),
+        })
+    }
+
+    fn place(&self) -> Result<Place> {
+        Place::resolve(&self.options.path, &self.storage)
+    }
+
+    /// Opens the file of a split at its position, or returns `None` where that is its end or none of
+    /// its rows is wanted.
+    async fn open_file(&self, split: &Split, position: &Position) -> Result<Option<OpenFile>> {
+        if position.ended {
+            return Ok(None);
+        }
+        let wanted = Wanted {
+            options: &self.options,
+            table_schema: &self.table_schema,
+            schema: &self.schema,
+            conditions: &self.conditions,
+            order_columns: self.order_columns.as_ref(),
+        };
+        if let Some(input) = &self.input {
+            if *position != Position::default() {
+                return Err(Error::Restore {
+                    what: format!("the position in the {input}"),
+                    reason: "what was read of it does not come again".to_owned(),
+                });
+            }
+            let origin = TextOrigin::Input(&self.storage, input);
+            let file = TextFile { origin, options: &self.options };
+            return OpenFile::open_text(&file, Vec::new(), position, &wanted).await.map(Some);
+        }
+        let place = self.place()?;
+        let path = Path::parse(&split.id)
+            .map_err(|error| Error::storage(format!("open '{}'", split.id), error.into()))?;
+        let file = match &position.log {
+            // A listing may miss a file that is being renamed.
+            Some(log) => match place.find(&path, &log.identity).await? {
+                None => place.find(&path, &log.identity).await?,
+                found => found,
+            },
+            None => place.head(&path).await?,
+        };
+        let file = match file {
+            // A monitored file may be renamed after it was found.
+            None if self.options.monitor.is_some() && position.log.is_none() => {
+                let files = place.files_so_far(&mut CommitLog::default()).await?;
+                files.into_iter().find(|file| position.is_in(file))
+            }
+            file => file,
+        };
+        let file = file.ok_or_else(|| {
+            let name = place.display(&path);
+            Error::Invalid(format!("file '{name}' of table at '{}' is gone", place.url()))
+        })?;
+        position.check(&file, &place.display(&path))?;
+        OpenFile::open(&place, file, position, &wanted).await
+    }
+}
+
+#[async_trait]
+impl Source for FilesystemSource {
+    fn bounded(&self) -> bool {
+        self.options.monitor.is_none()
+    }
+
+    fn waits(&self) -> bool {
+        self.input.is_some()
+    }
+
+    fn split_name(&self, id: &str) -> String {
+        if let Some(input) = &self.input {
+            return input.to_string();
+        }
+        let file = self.place().ok().zip(Path::parse(id).ok());
+        file.map_or_else(|| id.to_owned(), |(place, path)| place.display(&path))
+    }
+
+    async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
+        if self.options.monitor.is_some() {
+            // A log may go on in a file of another identity, which would be in another worker's share.
+            let rotates = self.options.follow && !self.place()?.is_remote();
+            let is_one = self.has_watermark || rotates;
+            return Ok(if self.options.follow {
+                monitor::unknown(is_one)
+            } else {
+                FolderWatch::unknown(is_one)
+            });
+        }
+        if self.input.is_some() {
+            let position = Position::default().print();
+            return Ok(vec![Split { id: self.options.path.clone(), position }]);
+        }
+        let files = self.place()?.files().await?;
+        let split = |(file, rank): (ObjectMeta, i64)| {
+            let position = Position { rank, ..Position::begin(&file) }.print();
+            Split { id: file.location.into(), position }
+        };
+        let mut splits: Vec<Split> = files.into_iter().zip(0..).map(split).collect();
+        splits.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        Ok(splits)
+    }
+
+    async fn cut(&self, split: Split, parts: usize) -> Result<Vec<Split>> {
+        if self.options.format != Format::Parquet || !self.bounded() {
+            return Ok(vec![split]);
+        }
+        let whole = Position::parse(&split.position)?;
+        let opened = self.open_file(&split, &whole).await?.map(|file| file.rows);
+        let Some(Opened::Parquet(file)) = opened else { return Ok(vec![split]) };
+        let part = |rows: std::ops::Range<u64>| {
+            let position = Position { row: rows.start, until: Some(rows.end), ..whole.clone() };
+            Split { id: split.id.clone(), position: position.print() }
+        };
+        Ok(file.parts(parts).into_iter().map(part).collect())
+    }
+
+    async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
+        let position = Position::parse(&split.position)?;
+        Ok(match self.open_file(split, &position).await? {
+            Some(file) => Box::new(FileReader::new(file, position, self.limit)?),
+            None => Box::new(EndedReader(Position { ended: true, ..position })),
+        })
+    }
+
+    fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
+        // Readers of pieces do not know how many rows the others have read.
+        let is_limited = self.limit.is_some() && self.bounded();
+        if is_limited || self.input.is_some() { None } else { Some(self) }
+    }
+}
+
+impl FilesystemSource {
+    /// Returns the rank of a split's file in its table: by commit, or by name without a commit log.
+    /// Splits of other sources have no rank.
+    pub(crate) fn rank_of(split: &Split) -> Option<i64> {
+        Position::parse(&split.position).ok().map(|position| position.rank)
+    }
+}
+
+#[async_trait]
+impl Divisible for FilesystemSource {
+    async fn pieces(&self, split: &Split, size: PieceSize) -> Result<Box<dyn Pieces>> {
+        let position = Position::parse(&split.position)?;
+        let id = split.id.clone();
+        let opened = self.open_file(split, &position).await.transpose();
+        if let Some(file) = opened {
+            let pieces = file.map(|file| FilePieces::new(&id, file, position.clone(), size));
+            let is_guarded = position.log.as_ref().is_some_and(|log| log.end.is_some());
+            if let Some(path) = Path::parse(&id).ok().filter(|_| is_guarded) {
+                return Ok(Box::new(GuardedPieces::new(self.place()?, path, position, pieces)));
+            }
+            return Ok(Box::new(pieces?));
+        }
+        let position = Position { ended: true, ..position };
+        Ok(Box::new(EndedPiece { id, position, has_more: true }))
+    }
+
+    fn watch(&self, splits: &mut Vec<SplitState>) -> Result<Option<Arc<dyn Watch>>> {
+        let Some(interval) = self.options.monitor else { return Ok(None) };
+        if !monitor::has_shares(splits) {
+            // Another worker looks out for new files.
+            return Ok(None);
+        }
+        let (place, pace) = (self.place()?, Pace::new(Arc::clone(&self.clock), interval));
+        Ok(Some(if self.options.follow {
+            Arc::new(LogWatch::new(place, pace, self.options.clone(), splits)?)
+        } else {
+            Arc::new(FolderWatch::new(place, pace, splits)?)
+        }))
+    }
+}

@@ -1,0 +1,117 @@
+//! Cuts a file into pieces that are read side by side.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use super::position::Position;
+use super::reader::{EndedReader, FileParts, FileReader, OpenFile, Opened};
+use super::text_pieces::{Growth, TextPieces};
+use super::text_reader::TextLayout;
+use crate::Result;
+use crate::connector::{PieceSize, Pieces, Split, SplitReader};
+use crate::format::ParquetFile;
+
+/// Cuts a file into pieces.
+pub(crate) struct FilePieces {
+    id: String,
+    parts: Arc<FileParts>,
+    cut: Cut,
+    /// Where the next piece begins.
+    next: Position,
+    has_more: bool,
+}
+
+enum Cut {
+    Text(Arc<TextLayout>, Box<TextPieces>),
+    Parquet(Arc<ParquetFile>),
+}
+
+impl FilePieces {
+    /// Begins at the position at which the file was opened.
+    pub(crate) fn new(id: &str, file: OpenFile, mut position: Position, size: PieceSize) -> Self {
+        position.log.iter_mut().for_each(|log| log.end = None);
+        let cut = match file.rows {
+            Opened::Parquet(file) => Cut::Parquet(file),
+            Opened::Text(layout, content) => {
+                let growth = match position.log {
+                    None => Growth::Fixed,
+                    Some(_) if position.is_closed => Growth::Closed,
+                    Some(_) => Growth::Growing,
+                };
+                let pieces = TextPieces::new(content, layout.record_ends(), size, growth);
+                Cut::Text(layout, Box::new(pieces))
+            }
+        };
+        Self { id: id.to_owned(), parts: file.parts, cut, next: position, has_more: true }
+    }
+}
+
+#[async_trait]
+impl Pieces for FilePieces {
+    async fn next(&mut self) -> Result<(Split, Box<dyn SplitReader>)> {
+        let mut piece = self.next.clone();
+        // Where the piece ends.
+        let (rows, end) = match &mut self.cut {
+            Cut::Text(layout, pieces) => {
+                let content = pieces.next().await?;
+                (piece.byte, piece.lines) = (content.byte(), content.lines());
+                (self.next.byte, self.next.lines) = pieces.place();
+                // Earlier records are read first: the next look finds this one again.
+                if piece.byte == self.next.byte {
+                    let line = self.next.lines + 1;
+                    self.parts
+                        .check_unfinished(layout.oversized(line, pieces.unfinished_bytes()))?;
+                }
+                if let (Some(log), Some(tail)) = (&mut self.next.log, pieces.tail()) {
+                    log.tail = Some(tail);
+                }
+                self.has_more = pieces.has_more();
+                (Opened::Text(Arc::clone(layout), content), self.next.byte)
+            }
+            Cut::Parquet(file) => {
+                self.next.row = file.piece_end(piece.row).min(piece.end());
+                self.has_more = self.next.row < file.num_rows().min(piece.end());
+                (Opened::Parquet(Arc::clone(file)), self.next.row)
+            }
+        };
+        if self.has_more || self.next.log.is_some() {
+            piece.until = Some(end);
+        }
+        let split = Split { id: self.id.clone(), position: piece.print() };
+        let file = OpenFile { parts: Arc::clone(&self.parts), rows };
+        Ok((split, Box::new(FileReader::new(file, piece, None)?)))
+    }
+
+    fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    fn position(&self) -> String {
+        self.next.print()
+    }
+}
+
+/// A file that has been read to its end is one piece.
+pub(crate) struct EndedPiece {
+    pub(crate) id: String,
+    pub(crate) position: Position,
+    pub(crate) has_more: bool,
+}
+
+#[async_trait]
+impl Pieces for EndedPiece {
+    async fn next(&mut self) -> Result<(Split, Box<dyn SplitReader>)> {
+        self.has_more = false;
+        let split = Split { id: self.id.clone(), position: self.position.print() };
+        Ok((split, Box::new(EndedReader(self.position.clone()))))
+    }
+
+    fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    fn position(&self) -> String {
+        self.position.print()
+    }
+}

@@ -1,0 +1,232 @@
+//! How far a file has been read, and which file it was.
+
+use object_store::ObjectMeta;
+use serde_json::{Value, json};
+
+use super::tail::Tail;
+use crate::connector::position_version::versioned;
+use crate::{Error, Result};
+
+/// The newest version of a position that this release reads. Version 1 does not state its version.
+const VERSION: u64 = 1;
+
+/// How far a file has been read.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Position {
+    /// Bytes of its content, for text.
+    pub(crate) byte: u64,
+    /// Lines, for text.
+    pub(crate) lines: u64,
+    /// Rows, for Parquet.
+    pub(crate) row: u64,
+    /// The byte or the row before which reading ends, where it does before the file.
+    pub(crate) until: Option<u64>,
+    /// Whether that is all: the file is not needed any more.
+    pub(crate) ended: bool,
+    /// Which file it is; unknown in checkpoints of old.
+    pub(crate) file: Option<Version>,
+    /// Which file it is where that grows.
+    pub(crate) log: Option<LogId>,
+    /// Whether it is taken to grow no more, so that its last line needs no end.
+    pub(crate) is_closed: bool,
+    /// Where its rows stand among those of other files.
+    pub(crate) rank: i64,
+}
+
+/// What tells a file that grows from another one, whatever their names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LogId {
+    /// See [`Place::identity_of`](crate::connector::filesystem::location::Place::identity_of).
+    pub(crate) identity: String,
+    /// What comes before the position.
+    pub(crate) tail: Option<Tail>,
+    /// Where the text begins, after the NUL bytes that truncation may leave.
+    pub(crate) start: u64,
+    /// What comes before `until` in lines that were just found. Checkpoints do not have it.
+    pub(crate) end: Option<Tail>,
+}
+
+/// What tells a file from another one under its name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Version {
+    bytes: u64,
+    etag: Option<String>,
+    modified: String,
+}
+
+impl Position {
+    /// Begins a file.
+    pub(crate) fn begin(file: &ObjectMeta) -> Self {
+        Self { file: Some(Version::of(file)), ..Self::default() }
+    }
+
+    /// Reads the form that goes into checkpoints.
+    pub(crate) fn parse(text: &str) -> Result<Self> {
+        let invalid = || Error::Restore {
+            what: format!("source position {text}"),
+            reason: "it is no position in a file".to_owned(),
+        };
+        let value = versioned(text, "the position in a file", VERSION)?.ok_or_else(invalid)?;
+        let number = |key: &str| value.get(key).and_then(Value::as_u64).ok_or_else(invalid);
+        let file = match value.get("file") {
+            None | Some(Value::Null) => None,
+            Some(file) => Some(Version::of_json(file).ok_or_else(invalid)?),
+        };
+        Ok(Self {
+            byte: number("byte")?,
+            lines: number("lines")?,
+            row: number("row")?,
+            until: value.get("until").and_then(Value::as_u64),
+            ended: value.get("ended").and_then(Value::as_bool).unwrap_or(false),
+            file,
+            log: value.get("log").and_then(LogId::of_json),
+            is_closed: value.get("closed").is_some(),
+            rank: value.get("rank").and_then(Value::as_i64).unwrap_or(0),
+        })
+    }
+
+    /// Writes that form.
+    pub(crate) fn print(&self) -> String {
+        let Self { byte, lines, row, until, ended, file, log, is_closed, rank } = self;
+        let file = file.as_ref().map(Version::to_json);
+        let mut position = json!({
+            "byte": byte, "lines": lines, "row": row, "until": until, "ended": ended, "file": file
+        });
+        if let Some(log) = log {
+            position["log"] = log.to_json();
+        }
+        if *rank != 0 {
+            position["rank"] = (*rank).into();
+        }
+        if *is_closed {
+            position["closed"] = true.into();
+        }
+        position.to_string()
+    }
+
+    /// Returns the byte or the row before which reading ends.
+    pub(crate) fn end(&self) -> u64 {
+        self.until.unwrap_or(u64::MAX)
+    }
+
+    /// Returns where the text of the file begins.
+    pub(crate) fn start(&self) -> u64 {
+        self.log.as_ref().map_or(0, |log| log.start)
+    }
+
+    /// Returns the last bytes that were read of a followed file.
+    pub(crate) fn tail(&self) -> Option<Tail> {
+        self.log.as_ref()?.tail
+    }
+
+    /// Tells whether the position is in this file, whatever its name is now.
+    pub(crate) fn is_in(&self, file: &ObjectMeta) -> bool {
+        self.file.as_ref().is_some_and(|it| it.etag.is_some() && *it == Version::of(file))
+    }
+
+    /// Refuses to go on with a file that is not the one that the position is in; `name` is for
+    /// people.
+    pub(crate) fn check(&self, found: &ObjectMeta, name: &str) -> Result<()> {
+        let Some(expected) = &self.file else { return Ok(()) };
+        let found = Version::of(found);
+        let reason = if expected.bytes != found.bytes {
+            format!("it had {} bytes and has {}", expected.bytes, found.bytes)
+        } else if !expected.is(&found) {
+            format!("it was written anew at {}", found.modified)
+        } else {
+            return Ok(());
+        };
+        Err(Error::Invalid(format!(
+            "file '{name}' is not the one that the job began to read: {reason}"
+        )))
+    }
+}
+
+impl LogId {
+    fn to_json(&self) -> Value {
+        let mut log = json!({ "identity": self.identity, "tail": self.tail.map(Tail::to_json) });
+        if self.start > 0 {
+            log["start"] = self.start.into();
+        }
+        if let Some(end) = self.end {
+            log["end"] = end.to_json();
+        }
+        log
+    }
+
+    fn of_json(value: &Value) -> Option<Self> {
+        let identity = value.get("identity")?.as_str()?.to_owned();
+        let start = value.get("start").and_then(Value::as_u64).unwrap_or(0);
+        let tail = |key: &str| value.get(key).and_then(Tail::of_json);
+        Some(Self { identity, tail: tail("tail"), start, end: tail("end") })
+    }
+}
+
+impl Version {
+    fn of(file: &ObjectMeta) -> Self {
+        Self {
+            bytes: file.size,
+            etag: file.e_tag.clone(),
+            modified: file.last_modified.to_rfc3339(),
+        }
+    }
+
+    /// Tells whether two files of one size are one: by the store's own word where it has one.
+    fn is(&self, other: &Self) -> bool {
+        match (&self.etag, &other.etag) {
+            (Some(etag), Some(other)) => etag == other,
+            _ => self.modified == other.modified,
+        }
+    }
+
+    fn to_json(&self) -> Value {
+        json!({ "bytes": self.bytes, "etag": self.etag, "modified": self.modified })
+    }
+
+    fn of_json(value: &Value) -> Option<Self> {
+        Some(Self {
+            bytes: value.get("bytes")?.as_u64()?,
+            etag: value.get("etag").and_then(Value::as_str).map(str::to_owned),
+            modified: value.get("modified")?.as_str()?.to_owned(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn positions_survive_in_checkpoints() {
+        let file = Version { bytes: 7, etag: Some("e".to_owned()), modified: "m".to_owned() };
+        let unnamed = Version { etag: None, ..file.clone() };
+        for (file, until) in [(None, None), (Some(file), Some(4)), (Some(unnamed), None)] {
+            let tail = Some(Tail::of(&[Bytes::from("x")]));
+            let log = until.map(|_| LogId { identity: "i".to_owned(), tail, start: 1, end: tail });
+            let position = Position {
+                rank: 3,
+                byte: 1,
+                lines: 2,
+                row: 3,
+                until,
+                ended: true,
+                file,
+                is_closed: log.is_some(),
+                log,
+            };
+            assert_eq!(Position::parse(&position.print()).unwrap(), position);
+        }
+        let old = Position { byte: 1, lines: 2, row: 3, ..Position::default() };
+        assert_eq!(Position::parse(r#"{"byte":1,"lines":2,"row":3}"#).unwrap(), old);
+        assert!(Position::parse(r#"{"byte":1}"#).is_err());
+    }
+
+    #[test]
+    fn a_position_of_a_newer_version_is_refused() {
+        assert!(Position::parse(r#"{"version":1,"byte":1,"lines":2,"row":3}"#).is_ok());
+        let error = Position::parse(r#"{"version":2,"byte":1,"lines":2,"row":3}"#).unwrap_err();
+        assert!(error.to_string().contains("the position in a file: it has version 2"), "{error}");
+    }
+}

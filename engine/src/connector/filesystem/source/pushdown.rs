@@ -1,0 +1,128 @@
+//! Conditions that are met by the rows of Parquet files that are read, and by the folders they are in.
+
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::common::ScalarValue;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::{Column, Literal};
+use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conjunction};
+
+use crate::connector::TableOptions;
+use crate::connector::filesystem::options::Options;
+use crate::format::{Condition, Format};
+use crate::function::EQUAL_NANS;
+use crate::{Error, Result};
+
+/// What a condition consists of, beside columns and constants.
+const COMPARISONS: &[Operator] = &[
+    Operator::Eq,
+    Operator::NotEq,
+    Operator::Lt,
+    Operator::LtEq,
+    Operator::Gt,
+    Operator::GtEq,
+    Operator::IsDistinctFrom,
+    Operator::IsNotDistinctFrom,
+    Operator::And,
+    Operator::Or,
+];
+
+/// Tells whether the source of a table applies a filter over its columns itself: what compares
+/// columns with constants, in Parquet files. Where a table has no end, what is left out shows how far
+/// time is.
+#[must_use]
+pub fn enforces(table: &TableOptions, filter: &Expr) -> bool {
+    let is_parquet = |options: &Options| options.format == Format::Parquet;
+    Options::parse(&table.options).is_ok_and(|it| is_parquet(&it) && it.monitor.is_none())
+        && !filter.column_refs().is_empty()
+        && is_comparison(filter, &table.table_schema)
+}
+
+fn is_comparison(expr: &Expr, schema: &Schema) -> bool {
+    let is_one = |expr: &Expr| is_comparison(expr, schema);
+    match expr {
+        Expr::Column(column) => {
+            let field = schema.field_with_name(&column.name);
+            field.is_ok_and(|field| !field.data_type().is_nested())
+        }
+        Expr::Literal(value, _) => !value.data_type().is_nested(),
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+            COMPARISONS.contains(op) && is_one(left) && is_one(right)
+        }
+        Expr::Not(inner) | Expr::IsNull(inner) | Expr::IsNotNull(inner) => is_one(inner),
+        Expr::ScalarFunction(call) if call.name() == EQUAL_NANS => call.args.iter().all(is_one),
+        Expr::Between(between) => {
+            is_one(&between.expr) && is_one(&between.low) && is_one(&between.high)
+        }
+        Expr::InList(list) => is_one(&list.expr) && list.list.iter().all(is_one),
+        _ => false,
+    }
+}
+
+/// What the rows of a table meet.
+#[derive(Debug)]
+pub(crate) struct Conditions {
+    /// Over the table's columns.
+    filters: Vec<Arc<dyn PhysicalExpr>>,
+    table_schema: SchemaRef,
+}
+
+/// What is left of conditions for the rows of one file.
+pub(crate) enum InFile {
+    /// No row is wanted.
+    None,
+    /// All are that meet this, where there is something.
+    Rows(Option<Condition>),
+}
+
+impl Conditions {
+    /// Takes the filters that a source is given.
+    pub(crate) fn new(filters: &[Arc<dyn PhysicalExpr>], table_schema: &SchemaRef) -> Self {
+        let filters = filters.iter().flat_map(split_conjunction).cloned().collect();
+        Self { filters, table_schema: Arc::clone(table_schema) }
+    }
+
+    /// Puts in what the folders of a file say of its rows.
+    pub(crate) fn in_file(&self, known: &[(String, ScalarValue)]) -> Result<InFile> {
+        let failed = |error| Error::compute("compare what folders are called", error);
+        let mut left = Vec::new();
+        for filter in &self.filters {
+            let filter = with_known(filter, known).map_err(failed)?;
+            if !collect_columns(&filter).is_empty() {
+                left.push(filter);
+            } else if !is_met(&filter).map_err(failed)? {
+                return Ok(InFile::None);
+            }
+        }
+        let condition = (!left.is_empty()).then(|| conjunction(left));
+        let condition = condition.map(|it| Condition::new(it, &self.table_schema)).transpose()?;
+        Ok(InFile::Rows(condition))
+    }
+}
+
+fn with_known(
+    filter: &Arc<dyn PhysicalExpr>,
+    known: &[(String, ScalarValue)],
+) -> datafusion::error::Result<Arc<dyn PhysicalExpr>> {
+    let replaced = Arc::clone(filter).transform_up(|part| {
+        let column = part.downcast_ref::<Column>();
+        let value = column.and_then(|it| known.iter().find(|(name, _)| name == it.name()));
+        Ok(match value {
+            Some((_, value)) => Transformed::yes(Arc::new(Literal::new(value.clone()))),
+            None => Transformed::no(part),
+        })
+    });
+    Ok(replaced?.data)
+}
+
+/// Tells whether a condition without columns is met.
+fn is_met(filter: &Arc<dyn PhysicalExpr>) -> datafusion::error::Result<bool> {
+    let one_row = RecordBatchOptions::new().with_row_count(Some(1));
+    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one_row)?;
+    let met = filter.evaluate(&row)?.into_array(1)?;
+    Ok(ScalarValue::try_from_array(&met, 0)? == ScalarValue::Boolean(Some(true)))
+}

@@ -1,0 +1,42 @@
+//! What comes before a place in a file that grows.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use crate::hash::hash_bytes;
+
+/// The last bytes that were read of a file, by which it is known again when it has grown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Tail {
+    pub(crate) bytes: usize,
+    pub(crate) hash: u64,
+}
+
+impl Tail {
+    /// How many bytes are compared.
+    pub(crate) const BYTES_MAX: usize = 64;
+
+    /// Takes the end of a text.
+    pub(crate) fn of<'a>(
+        text: impl IntoIterator<Item = &'a Bytes, IntoIter: DoubleEndedIterator>,
+    ) -> Self {
+        let bytes = text.into_iter().rev().flat_map(|block| block.iter().rev());
+        let mut bytes: Vec<u8> = bytes.take(Self::BYTES_MAX).copied().collect();
+        bytes.reverse();
+        Self { bytes: bytes.len(), hash: hash_bytes(&bytes) }
+    }
+
+    /// Tells whether a text begins with these bytes.
+    pub(crate) fn begins(self, text: &[u8]) -> bool {
+        text.get(..self.bytes).is_some_and(|tail| hash_bytes(tail) == self.hash)
+    }
+
+    pub(crate) fn to_json(self) -> Value {
+        json!({ "bytes": self.bytes, "hash": self.hash })
+    }
+
+    pub(crate) fn of_json(value: &Value) -> Option<Self> {
+        let bytes = usize::try_from(value.get("bytes")?.as_u64()?).ok()?;
+        Some(Self { bytes, hash: value.get("hash")?.as_u64()? })
+    }
+}

@@ -1,0 +1,116 @@
+//! The content of a text file from a place on.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+use futures::FutureExt;
+
+use super::blocks::Blocks;
+use crate::Result;
+
+/// What is in memory of a text, and where the rest comes from.
+pub(crate) struct TextContent {
+    blocks: VecDeque<Bytes>,
+    /// How much of the first block has been taken.
+    taken: usize,
+    rest: Option<Box<Blocks>>,
+    /// Where the next byte is in the text.
+    byte: u64,
+    /// How many lines end before the place where it begins.
+    lines: u64,
+}
+
+impl TextContent {
+    /// Begins at `byte` with `blocks`, after `lines` lines, and goes on with `rest`.
+    pub(crate) fn new(
+        blocks: VecDeque<Bytes>,
+        rest: Option<Box<Blocks>>,
+        byte: u64,
+        lines: u64,
+    ) -> Self {
+        Self { blocks, taken: 0, rest, byte, lines }
+    }
+
+    /// Returns where the next byte is.
+    pub(crate) fn byte(&self) -> u64 {
+        self.byte
+    }
+
+    /// Returns how many lines end before the place where it begins.
+    pub(crate) fn lines(&self) -> u64 {
+        self.lines
+    }
+
+    /// Returns what comes next, or `None` at the end. Dropping the future loses nothing.
+    pub(crate) async fn peek(&mut self) -> Result<Option<&[u8]>> {
+        if self.blocks.is_empty()
+            && let Some(rest) = &mut self.rest
+        {
+            self.blocks.extend(rest.next().await?);
+        }
+        Ok(self.blocks.front().map(|block| &block[self.taken..]))
+    }
+
+    /// Returns what comes next, where that is known without waiting for it; at a live input, nobody
+    /// knows how long that would take.
+    pub(crate) fn peek_at_once(&mut self) -> Option<Result<Option<&[u8]>>> {
+        self.peek().now_or_never()
+    }
+
+    /// Tells whether nobody knows when more comes.
+    pub(crate) fn is_live(&self) -> bool {
+        self.rest.as_ref().is_some_and(|rest| rest.is_live())
+    }
+
+    /// Takes some bytes of what comes next.
+    pub(crate) fn advance(&mut self, bytes: usize) {
+        self.byte += bytes as u64;
+        self.taken += bytes;
+        if self.blocks.front().is_some_and(|block| block.len() == self.taken) {
+            self.blocks.pop_front();
+            self.taken = 0;
+        }
+    }
+
+    /// Takes the next block. Dropping the future loses nothing.
+    pub(crate) async fn block(&mut self) -> Result<Option<Bytes>> {
+        let Some(bytes) = self.peek().await?.map(<[u8]>::len) else { return Ok(None) };
+        let block = self.blocks.front().map(|block| block.slice(self.taken..));
+        self.advance(bytes);
+        Ok(block)
+    }
+
+    /// Takes all that is left and puts it behind `blocks`, which begin at `byte` after `lines`
+    /// lines.
+    pub(crate) fn take_behind(
+        &mut self,
+        mut blocks: VecDeque<Bytes>,
+        byte: u64,
+        lines: u64,
+    ) -> Self {
+        if let Some(first) = self.blocks.front_mut() {
+            first.advance(std::mem::take(&mut self.taken));
+        }
+        blocks.append(&mut self.blocks);
+        Self::new(blocks, self.rest.take(), byte, lines)
+    }
+
+    /// Returns a range of the same file, which begins after `lines` lines and is fetched again.
+    pub(crate) fn again(&self, range: Range<u64>, lines: u64) -> Option<Self> {
+        let rest = self.rest.as_ref()?.again(range.clone())?;
+        Some(Self::new(VecDeque::new(), Some(Box::new(rest)), range.start, lines))
+    }
+
+    /// Returns how much of the file is still to be fetched, in bytes.
+    pub(crate) fn unfetched_bytes(&self) -> u64 {
+        self.rest.as_ref().map_or(0, |rest| rest.unfetched_bytes())
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        // A block may be what was fetched last.
+        let blocks = self.blocks.iter().map(Bytes::len).sum::<usize>();
+        blocks.max(self.rest.as_ref().map_or(0, |rest| rest.memory_bytes()))
+    }
+}

@@ -1,0 +1,299 @@
+//! Reads the rows of a CSV or JSON file.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use bytes::Bytes;
+use object_store::ObjectMeta;
+
+use super::blocks::Blocks;
+use super::position::Position;
+use super::reader::FileParts;
+use super::text_content::TextContent;
+use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::options::Options;
+use crate::format::{
+    CsvDecoder, CsvStyle, Decoded, Excess, FirstRecord, Format, JSON_LINE_BYTES_MAX, JsonDecoder,
+    Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, after_mark, first_record, hint, is_header,
+    names,
+};
+use crate::storage::{Input, Storage};
+use crate::{Error, Result};
+
+/// A CSV or JSON file, or a text that comes once.
+pub(crate) struct TextFile<'a> {
+    pub(crate) origin: TextOrigin<'a>,
+    pub(crate) options: &'a Options,
+}
+
+/// Where a text comes from.
+pub(crate) enum TextOrigin<'a> {
+    File(&'a Place, ObjectMeta),
+    Input(&'a Storage, &'a Input),
+}
+
+/// How the rows of a CSV file are laid out, which its first line decides: the same whenever it is
+/// asked for again.
+pub(crate) struct CsvLayout {
+    /// The names of the fields.
+    pub(crate) names: Vec<String>,
+    /// Whether it was found out that the first line is a header, so that columns which it does not
+    /// name are null.
+    pub(crate) lets_columns_lack: bool,
+    first: FirstRecord,
+    is_header: bool,
+    begin: Begin,
+}
+
+/// What has been looked at of a text, and the rest.
+type Begin = (Bytes, Blocks);
+
+/// How the rows of a text file are read, wherever reading begins.
+pub(crate) struct TextLayout {
+    format: TextFormat,
+    schema: SchemaRef,
+    /// What the line of this number may be, should it not fit.
+    hint: Option<(u64, String)>,
+}
+
+enum TextFormat {
+    Csv { style: CsvStyle, names: Vec<String> },
+    Json,
+}
+
+impl TextLayout {
+    fn decoder(&self, line: u64) -> Result<Box<dyn RowDecoder>> {
+        Ok(match &self.format {
+            TextFormat::Csv { style, names } => {
+                Box::new(CsvDecoder::new(style, names, &self.schema, line)?)
+            }
+            TextFormat::Json => Box::new(JsonDecoder::new(&self.schema, line)),
+        })
+    }
+
+    /// Returns the record that begins on `line` as malformed if so many bytes pass the limit.
+    pub(crate) fn oversized(&self, line: u64, bytes: u64) -> Option<Malformed> {
+        let (limit, excess) = match self.format {
+            TextFormat::Csv { .. } => (RECORD_BYTES_MAX, Excess::CsvBytes),
+            TextFormat::Json => (JSON_LINE_BYTES_MAX, Excess::JsonBytes),
+        };
+        (bytes > limit as u64).then(|| Malformed { line, reason: excess.to_string() })
+    }
+
+    /// Returns what finds the ends of records.
+    pub(crate) fn record_ends(&self) -> RecordEnds {
+        match &self.format {
+            TextFormat::Csv { style, .. } => RecordEnds::csv(style),
+            TextFormat::Json => RecordEnds::lines(),
+        }
+    }
+}
+
+impl TextFile<'_> {
+    /// Returns the name for people.
+    pub(crate) fn name(&self) -> String {
+        match &self.origin {
+            TextOrigin::File(place, meta) => place.display(&meta.location),
+            TextOrigin::Input(_, input) => input.to_string(),
+        }
+    }
+
+    fn blocks(&self, content: Range<u64>) -> Result<Blocks> {
+        match &self.origin {
+            TextOrigin::File(place, meta) => {
+                Blocks::of_file(place, meta.clone(), self.options, content)
+            }
+            TextOrigin::Input(storage, input) => {
+                let compression = self.options.compression_of(&input.to_string());
+                let ends = match self.options.format {
+                    Format::Csv => RecordEnds::csv(&self.options.csv),
+                    _ => RecordEnds::lines(),
+                };
+                Blocks::of_input(storage.take_input(input)?, compression, ends)
+            }
+        }
+    }
+
+    /// Reads from the beginning on until `find` finds what it looks for in it. It is told when
+    /// there is no more, or more than a record may have.
+    async fn look<T>(
+        &self,
+        range: Range<u64>,
+        find: impl Fn(&[u8], bool) -> Option<T>,
+    ) -> Result<(T, Begin)> {
+        let mut blocks = self.blocks(range)?;
+        let mut content = Vec::new();
+        loop {
+            let block = blocks.next().await?;
+            let (is_first, text) = (content.is_empty(), block.as_deref().unwrap_or_default());
+            content.extend_from_slice(text);
+            let ended = block.is_none() || content.len() > RECORD_BYTES_MAX;
+            // A long first line is not parsed again for each of its blocks.
+            if (is_first || ended || memchr::memchr2(b'\n', b'\r', text).is_some())
+                && let Some(found) = find(&content, ended)
+            {
+                return Ok((found, (content.into(), blocks)));
+            }
+        }
+    }
+
+    /// Finds out how the rows of a CSV file are laid out. `columns` are the table's and `in_file`
+    /// those of them that no folder gives.
+    pub(crate) async fn csv_layout(
+        &self,
+        columns: &[String],
+        in_file: Vec<String>,
+        position: &Position,
+    ) -> Result<CsvLayout> {
+        let style = &self.options.csv;
+        // The first line may lie before the piece that is read.
+        let until = if position.byte == 0 { position.end() } else { u64::MAX };
+        let find = |content: &[u8], ended| first_record(content, ended, style);
+        let (first, begin) = self.look(position.start()..until, find).await?;
+        if let Some(excess) = first.excess.filter(|_| self.options.csv_header == Some(true)) {
+            let location = format!("{}:{}", self.name(), first.line);
+            return Err(Error::MalformedRow { location, reason: excess.to_string() });
+        }
+        let names = names(&first.fields, columns);
+        let found = || is_header(&names, columns, &in_file);
+        let is_header = self.options.csv_header.unwrap_or_else(found);
+        Ok(CsvLayout {
+            names: if is_header { names } else { in_file },
+            lets_columns_lack: is_header && self.options.csv_header.is_none(),
+            first,
+            is_header,
+            begin,
+        })
+    }
+
+    /// Opens a CSV file for the columns in `schema`.
+    pub(crate) fn open_csv(
+        &self,
+        layout: CsvLayout,
+        schema: &SchemaRef,
+        position: &Position,
+    ) -> Result<(TextLayout, TextContent)> {
+        let CsvLayout { names, first, is_header, begin, .. } = layout;
+        let style = &self.options.csv;
+        // An empty file has no header and no rows, so no column can be missing.
+        let schema = if names.is_empty() { &Arc::new(Schema::empty()) } else { schema };
+        let wanted: Vec<_> = schema.fields().iter().map(|field| field.name().clone()).collect();
+        let columns = if is_header { &wanted } else { &names };
+        let hint = hint(&first.fields, columns, style, !is_header);
+        CsvDecoder::new(style, &names, schema, 1).map_err(|error| match error {
+            Error::Invalid(reason) => {
+                Error::Invalid(format!("'{}': {reason}; {hint}", self.name()))
+            }
+            other => other,
+        })?;
+        let (byte, lines) =
+            if is_header { (first.end, first.next_line - 1) } else { (first.begin, 0) };
+        let layout = TextLayout {
+            format: TextFormat::Csv { style: style.clone(), names },
+            schema: Arc::clone(schema),
+            hint: (!is_header && first.excess.is_none()).then_some((first.line, hint)),
+        };
+        Ok((layout, self.content(begin, byte, lines, position)?))
+    }
+
+    /// Opens a JSON file for the columns in `schema`.
+    pub(crate) async fn open_json(
+        &self,
+        schema: &SchemaRef,
+        position: &Position,
+    ) -> Result<(TextLayout, TextContent)> {
+        let layout =
+            TextLayout { format: TextFormat::Json, schema: Arc::clone(schema), hint: None };
+        if position.byte > 0 {
+            return Ok((layout, self.content_at(position)?));
+        }
+        let (mark, begin) = self.look(position.start()..position.end(), after_mark).await?;
+        Ok((layout, self.content(begin, mark as u64, 0, position)?))
+    }
+
+    /// Goes on at a position, which in a file that has not been read yet is after `byte` bytes and
+    /// `lines` lines of what was looked at.
+    fn content(
+        &self,
+        (looked_at, rest): Begin,
+        byte: u64,
+        lines: u64,
+        position: &Position,
+    ) -> Result<TextContent> {
+        if position.byte > 0 {
+            return self.content_at(position);
+        }
+        let rest = Some(Box::new(rest));
+        let mut content = TextContent::new([looked_at].into(), rest, position.start(), lines);
+        content.advance(byte as usize);
+        Ok(content)
+    }
+
+    fn content_at(&self, position: &Position) -> Result<TextContent> {
+        let blocks = self.blocks(position.byte..position.end())?;
+        Ok(TextContent::new(VecDeque::new(), Some(Box::new(blocks)), position.byte, position.lines))
+    }
+}
+
+/// The rows of a text file, or of a piece of it.
+pub(crate) struct TextRows {
+    layout: Arc<TextLayout>,
+    content: TextContent,
+    decoder: Box<dyn RowDecoder>,
+    ended: bool,
+}
+
+impl TextRows {
+    pub(crate) fn new(layout: Arc<TextLayout>, content: TextContent) -> Result<Self> {
+        let decoder = layout.decoder(content.lines() + 1)?;
+        Ok(Self { layout, content, decoder, ended: false })
+    }
+
+    /// Notes how far the rows are that were returned.
+    pub(crate) fn locate(&self, position: &mut Position) {
+        position.byte = self.content.byte();
+        position.lines = self.decoder.line() - 1;
+        position.ended = self.ended;
+    }
+
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.content.memory_bytes() + self.decoder.memory_bytes()
+    }
+
+    /// Returns the next rows, or `None` at the end. Dropping the future loses nothing.
+    pub(crate) async fn read(&mut self, file: &FileParts) -> Result<Option<Decoded>> {
+        if self.ended {
+            return Ok(None);
+        }
+        let begin = self.decoder.line();
+        while !self.decoder.is_full() {
+            // What has come of a live input is not kept waiting for more.
+            let has_rows = self.content.is_live() && self.decoder.line() > begin;
+            let next = if has_rows && !self.decoder.is_inside_record() {
+                let Some(next) = self.content.peek_at_once() else { break };
+                next?
+            } else {
+                self.content.peek().await?
+            };
+            let Some(block) = next else {
+                self.decoder.finish();
+                self.ended = true;
+                break;
+            };
+            let taken = self.decoder.push(block);
+            self.content.advance(taken);
+            file.check_unfinished(self.decoder.oversized())?;
+        }
+        let mut decoded = self.decoder.take()?;
+        if let Some((line, hint)) = &self.layout.hint
+            && let Some(malformed) = decoded.malformed.first_mut()
+            && malformed.line == *line
+        {
+            malformed.reason = format!("{}; {hint}", malformed.reason);
+        }
+        Ok(Some(decoded))
+    }
+}

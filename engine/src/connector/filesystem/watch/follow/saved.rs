@@ -1,0 +1,48 @@
+//! The form in which a checkpoint keeps the positions of followed logs.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+
+use super::Log;
+use crate::Result;
+use crate::connector::filesystem::source::position::{LogId, Position};
+use crate::connector::filesystem::source::tail::Tail;
+use crate::connector::filesystem::watch::monitor::wrong_share;
+use crate::connector::position_version::versioned;
+
+/// The newest version that this release reads. Version 1 does not state its version.
+const VERSION: u64 = 1;
+
+/// A log in a checkpoint: path, identity, byte, lines, rank, and the bytes and hash of its tail.
+type Saved = (String, String, u64, u64, i64, Option<(usize, u64)>);
+
+/// Writes how far logs have been read, in about 25 bytes each.
+pub(super) fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Log)>) -> String {
+    let saved = logs.map(|(identity, Log { path, position, .. })| {
+        let tail = position.tail().map(|it| (it.bytes, it.hash));
+        (path, identity, position.byte, position.lines, position.rank, tail)
+    });
+    let text = serde_json::to_vec(&saved.collect::<Vec<_>>()).expect("texts and numbers are JSON");
+    BASE64_STANDARD.encode(zstd::bulk::compress(&text, 1).expect("any bytes can be compressed"))
+}
+
+/// Reads that form, or the list of paths and positions that earlier releases wrote.
+pub(super) fn restore(text: &str) -> Result<Vec<Log>> {
+    versioned(text, "the positions of followed logs", VERSION)?;
+    parse(text).ok_or_else(|| wrong_share(text))
+}
+
+fn parse(text: &str) -> Option<Vec<Log>> {
+    if let Ok(logs) = serde_json::from_str::<Vec<(String, String)>>(text) {
+        return logs
+            .into_iter()
+            .map(|(path, position)| Some(Log::at(path, Position::parse(&position).ok()?)))
+            .collect();
+    }
+    let text = zstd::decode_all(BASE64_STANDARD.decode(text).ok()?.as_slice()).ok()?;
+    let log = |(path, identity, byte, lines, rank, tail): Saved| {
+        let tail = tail.map(|(bytes, hash)| Tail { bytes, hash });
+        let log = Some(LogId { identity, tail, start: 0, end: None });
+        Log::at(path, Position { byte, lines, log, rank, ..Position::default() })
+    };
+    Some(serde_json::from_slice::<Vec<Saved>>(&text).ok()?.into_iter().map(log).collect())
+}

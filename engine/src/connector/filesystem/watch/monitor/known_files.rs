@@ -1,0 +1,149 @@
+//! The files of a monitored table that have been taken, and their form in a checkpoint.
+//!
+//! A file is twelve bytes there: the hash of its name and half the hash of its version, in base64.
+//! - Version 1 is that text alone. Files belong to shares by their names.
+//! - Version 2 is `{"version":2,"files":"…"}`. Files belong to shares by their versions, so that a
+//!   renamed file stays with the worker that knows it.
+//!
+//! A job keeps the version that it began with, because each worker has only its own shares.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::json;
+
+use super::{Share, wrong_share};
+use crate::Result;
+use crate::connector::Split;
+use crate::connector::position_version::versioned;
+
+const VERSION: u64 = 2;
+
+/// The hash of a file's version, as far as it is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum VersionHash {
+    Whole(u64),
+    /// The lower half, from a checkpoint.
+    Half(u32),
+}
+
+impl VersionHash {
+    fn half(self) -> u32 {
+        match self {
+            Self::Whole(hash) => hash as u32,
+            Self::Half(hash) => hash,
+        }
+    }
+}
+
+/// The taken files of one worker's shares.
+#[derive(Debug, Default)]
+pub(crate) struct TakenFiles {
+    shares: Vec<Share>,
+    /// Whether the job began with version 1.
+    shares_by_name: bool,
+    /// By the hash of the name. Two of 100,000 names have the same hash once in four billion tables.
+    files: BTreeMap<u64, VersionHash>,
+}
+
+/// The versions of the taken files whose names are gone.
+pub(crate) struct Vanished(HashSet<VersionHash>);
+
+impl Vanished {
+    /// Tells whether a file with a new name is one of them.
+    pub(crate) fn contains(&self, version: u64) -> bool {
+        self.0.contains(&VersionHash::Whole(version))
+            || self.0.contains(&VersionHash::Half(version as u32))
+    }
+}
+
+impl TakenFiles {
+    /// Returns the position of a share of a new job.
+    pub(crate) fn none() -> String {
+        Self::default().position(&[])
+    }
+
+    /// Reads the positions of shares.
+    pub(crate) fn restore(shares: Vec<(Share, String)>) -> Result<Self> {
+        let mut taken = Self::default();
+        for (share, position) in shares {
+            let object = versioned(&position, "the list of monitored files", VERSION)?;
+            let text = object.as_ref().map_or(Some(&*position), |it| it.get("files")?.as_str());
+            let files = text.and_then(parse_files).ok_or_else(|| wrong_share(&position))?;
+            taken.shares.push(share);
+            taken.shares_by_name = object.is_none();
+            taken.files.extend(files);
+        }
+        Ok(taken)
+    }
+
+    /// Returns the split of each share.
+    pub(crate) fn splits(&self) -> Vec<Split> {
+        let split = |share: &Share| {
+            let files = self.files.iter().map(|(name, version)| (*name, version.half()));
+            let own = files.filter(|(name, version)| share.holds(self.share_key(*name, *version)));
+            let bytes = own.flat_map(|(name, version)| {
+                name.to_le_bytes().into_iter().chain(version.to_le_bytes())
+            });
+            share.split(self.position(&bytes.collect::<Vec<_>>()))
+        };
+        self.shares.iter().map(split).collect()
+    }
+
+    fn position(&self, files: &[u8]) -> String {
+        let files = BASE64_STANDARD.encode(files);
+        if self.shares_by_name {
+            return files;
+        }
+        json!({ "version": VERSION, "files": files }).to_string()
+    }
+
+    fn share_key(&self, name: u64, version: u32) -> u64 {
+        if self.shares_by_name { name } else { version.into() }
+    }
+
+    /// Tells whether this worker is the one to take a file.
+    pub(crate) fn is_own(&self, name: u64, version: u64) -> bool {
+        self.shares.iter().any(|share| share.holds(self.share_key(name, version as u32)))
+    }
+
+    /// Tells whether the file that was taken under a name has this version. Returns `None` if there is none.
+    pub(crate) fn is_unchanged(&mut self, name: u64, version: u64) -> Option<bool> {
+        let known = self.files.get_mut(&name)?;
+        if *known == VersionHash::Half(version as u32) {
+            *known = VersionHash::Whole(version);
+        }
+        Some(*known == VersionHash::Whole(version))
+    }
+
+    /// Returns the taken files whose names are not among `listed`.
+    pub(crate) fn vanished(&self, listed: &HashMap<u64, u64>) -> Vanished {
+        let gone = self.files.iter().filter(|(name, _)| !listed.contains_key(name));
+        Vanished(gone.map(|(_, version)| *version).collect())
+    }
+
+    pub(crate) fn insert(&mut self, name: u64, version: u64) {
+        self.files.insert(name, VersionHash::Whole(version));
+    }
+
+    pub(crate) fn remove(&mut self, name: u64) {
+        self.files.remove(&name);
+    }
+
+    /// Forgets the files for whose names `keeps` is false.
+    pub(crate) fn retain(&mut self, keeps: impl Fn(u64) -> bool) {
+        self.files.retain(|name, _| keeps(*name));
+    }
+}
+
+fn parse_files(text: &str) -> Option<Vec<(u64, VersionHash)>> {
+    let bytes = BASE64_STANDARD.decode(text).ok()?;
+    let (files, []) = bytes.as_chunks::<12>() else { return None };
+    let file = |bytes: &[u8; 12]| {
+        let (name, version) = bytes.split_first_chunk::<8>()?;
+        let version = u32::from_le_bytes(*version.first_chunk::<4>()?);
+        Some((u64::from_le_bytes(*name), VersionHash::Half(version)))
+    };
+    files.iter().map(file).collect()
+}

@@ -1,0 +1,311 @@
+//! Looks out for new files of a table.
+
+mod known_files;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use object_store::ObjectMeta;
+
+use self::known_files::TakenFiles;
+use crate::connector::filesystem::commit::log::CommitLog;
+use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::source::position::Position;
+use crate::connector::{Split, SplitState, Watch};
+use crate::hash::hash_bytes;
+use crate::time::{ClockRef, Instant, TimestampMs};
+use crate::{Error, Result};
+
+/// Suffixes that upload tools and browsers give to a file until it is complete, in lower case.
+const TEMPORARY_SUFFIXES: [&str; 11] = [
+    "._copying_",
+    ".crdownload",
+    ".download",
+    ".filepart",
+    ".inprogress",
+    ".part",
+    ".partial",
+    ".temp",
+    ".tmp",
+    ".upload",
+    ".uploading",
+];
+/// How long a file with such a suffix must stay unchanged before it is read under that name.
+const TEMPORARY_MS: i64 = 10 * 60 * 1000;
+
+/// What the splits begin with that stand for files which are not known: no path of a file does.
+const UNKNOWN: &str = "/new files/";
+
+/// A share in a table's files, by hashes of what they are known by. Each worker looks out for its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Share {
+    number: u64,
+    of: u64,
+}
+
+impl Share {
+    /// Into how many shares files are dealt whose rows nobody expects in the order of their times.
+    const MANY: u64 = 16;
+
+    /// Tells whether a file is of it.
+    pub(crate) fn holds(self, hash: u64) -> bool {
+        hash % self.of == self.number
+    }
+
+    /// Returns the split that stands for what is not known of it.
+    pub(crate) fn split(self, known: String) -> Split {
+        Split { id: format!("{UNKNOWN}{} of {}", self.number, self.of), position: known }
+    }
+
+    fn of_split(split: &Split) -> Option<Self> {
+        let (number, of) = split.id.strip_prefix(UNKNOWN)?.split_once(" of ")?;
+        Some(Self { number: number.parse().ok()?, of: of.parse().ok().filter(|of| *of > 0)? })
+    }
+}
+
+/// Returns the splits that stand for a table of which no file is known. With a watermark it has to be one:
+/// several workers would not find files at the same moment, and make each other's rows late.
+pub(crate) fn unknown(is_one: bool) -> Vec<Split> {
+    let of = if is_one { 1 } else { Share::MANY };
+    (0..of).map(|number| Share { number, of }.split(String::new())).collect()
+}
+
+/// Tells whether some of these splits stand for what is not known.
+pub(crate) fn has_shares(splits: &[SplitState]) -> bool {
+    splits.iter().any(|state| Share::of_split(&state.split).is_some())
+}
+
+/// Takes those splits out that stand for what is not known, and returns what is, by share.
+pub(crate) fn take_shares(splits: &mut Vec<SplitState>) -> Vec<(Share, String)> {
+    let shares = splits.extract_if(.., |state| Share::of_split(&state.split).is_some());
+    shares
+        .filter_map(|state| Some((Share::of_split(&state.split)?, state.split.position)))
+        .collect()
+}
+
+pub(crate) fn wrong_share(position: &str) -> Error {
+    Error::Restore {
+        what: format!("source position {position}"),
+        reason: "it does not say which files are known".to_owned(),
+    }
+}
+
+/// How much the time of day may differ from the time that has passed before somebody has set the clock.
+const DRIFT_MAX_MS: u64 = 1000;
+
+/// Looks at a table once in an interval.
+pub(crate) struct Pace {
+    clock: ClockRef,
+    interval: Duration,
+    last: Mutex<Option<(Instant, TimestampMs)>>,
+}
+
+impl Pace {
+    pub(crate) fn new(clock: ClockRef, interval: Duration) -> Self {
+        Self { clock, interval, last: Mutex::default() }
+    }
+
+    pub(crate) fn now(&self) -> Instant {
+        self.clock.instant()
+    }
+
+    /// Waits for the next look and returns the time of day, unless the clock was set since the last one: then it does
+    /// not tell how long ago anything was.
+    pub(crate) async fn next(&self) -> Option<TimestampMs> {
+        let last = *self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((last, _)) = last {
+            self.clock.sleep_until(last + self.interval).await;
+        }
+        let (now, now_ms) = (self.clock.instant(), self.clock.now_ms());
+        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((now, now_ms));
+        let was_set = last.is_some_and(|(last, last_ms)| {
+            let passed_ms = now.since(last).as_millis() as i64;
+            (now_ms - last_ms).abs_diff(passed_ms) > DRIFT_MAX_MS
+        });
+        (!was_set).then_some(now_ms)
+    }
+}
+
+/// Looks for files that are not known, one interval after the other.
+///
+/// A file is taken once it has been left alone for an interval, so that none is read while it is
+/// being copied. After that it must not change, but it may be renamed.
+pub(crate) struct FolderWatch {
+    place: Place,
+    pace: Pace,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    taken: TakenFiles,
+    /// The files of the last look: a hash of each file's version by the hash of its name.
+    seen: HashMap<u64, u64>,
+    log: CommitLog,
+    has_looked: bool,
+}
+
+impl std::fmt::Debug for FolderWatch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FolderWatch").field("place", &self.place).finish_non_exhaustive()
+    }
+}
+
+impl FolderWatch {
+    /// Looks for the files of those `splits` that stand for unknown ones, and takes them out.
+    pub(crate) fn new(place: Place, pace: Pace, splits: &mut Vec<SplitState>) -> Result<Self> {
+        let taken = TakenFiles::restore(take_shares(splits))?;
+        let state =
+            State { taken, seen: HashMap::new(), log: CommitLog::default(), has_looked: false };
+        Ok(Self { place, pace, state: Mutex::new(state) })
+    }
+
+    /// Returns the splits that a new job begins with; see [`unknown`].
+    pub(crate) fn unknown(is_one: bool) -> Vec<Split> {
+        let position = TakenFiles::none();
+        unknown(is_one)
+            .into_iter()
+            .map(|split| Split { position: position.clone(), ..split })
+            .collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing panics while the lock is held.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Picks the files out of a listing that may be read now and are not known, each with its rank.
+    fn sort_out(
+        &self,
+        files: Vec<ObjectMeta>,
+        now: Option<TimestampMs>,
+    ) -> Result<Vec<(i64, ObjectMeta)>> {
+        let state = &mut *self.lock();
+        let name_of = |file: &ObjectMeta| hash_bytes(file.location.as_ref().as_bytes());
+        let seen: HashMap<_, _> = files.iter().map(|it| (name_of(it), version_hash(it))).collect();
+        let vanished = state.taken.vanished(&seen);
+        let mut found = Vec::new();
+        // Files that are committed are complete.
+        let are_committed = !state.log.is_empty();
+        for (place, file) in (0..).zip(files) {
+            let (name, version) = (name_of(&file), version_hash(&file));
+            let before = state.seen.get(&name);
+            match state.taken.is_unchanged(name, version) {
+                Some(true) => continue,
+                Some(false) if before.is_some() || !state.has_looked => {
+                    return Err(self.changed(&file));
+                }
+                // Another file has the name of one that had gone.
+                Some(false) | None => state.taken.remove(name),
+            }
+            // Without an etag, two files of one size and time would pass for one.
+            if file.e_tag.is_some() && vanished.contains(version) {
+                state.taken.insert(name, version);
+                continue;
+            }
+            let is_complete =
+                are_committed || self.is_complete(&file, before == Some(&version), now);
+            if state.taken.is_own(name, version) && is_complete && file.size > 0 {
+                let rank =
+                    if are_committed { place } else { file.last_modified.timestamp_micros() };
+                found.push((rank, file));
+            }
+        }
+        // A directory without any may be a mount that is away.
+        if !seen.is_empty() && state.has_looked {
+            // A file stays known for one more look: a listing may miss both names of a renamed file.
+            state.taken.retain(|name| seen.contains_key(&name) || state.seen.contains_key(&name));
+        }
+        state.seen = seen;
+        state.has_looked = true;
+        Ok(found)
+    }
+
+    /// Tells whether a file has been left alone for long enough to be read.
+    fn is_complete(&self, file: &ObjectMeta, is_unchanged: bool, now: Option<TimestampMs>) -> bool {
+        let left_alone_ms = now.map(|now| now - file.last_modified.timestamp_millis());
+        let is_older = |ms: i64| left_alone_ms.is_some_and(|time| time >= ms);
+        let suffix = temporary_suffix(file.location.as_ref());
+        // A path that names the suffix asks for such files.
+        let is_upload = suffix.is_some() && suffix != temporary_suffix(self.place.url());
+        (is_unchanged || is_older(self.pace.interval.as_millis() as i64))
+            && (!is_upload || is_older(TEMPORARY_MS))
+    }
+
+    fn changed(&self, file: &ObjectMeta) -> Error {
+        let name = self.place.display(&file.location);
+        Error::Invalid(format!(
+            "file '{name}' has changed after it was taken: with 'source.monitor-interval' files are \
+             added whole, and stay as they are"
+        ))
+    }
+}
+
+fn temporary_suffix(path: &str) -> Option<&'static str> {
+    let suffix = &path[path.rfind('.')?..];
+    TEMPORARY_SUFFIXES.into_iter().find(|it| it.eq_ignore_ascii_case(suffix))
+}
+
+/// Sorts files by the times when they were written, then by name.
+pub(crate) fn sort_by_time(files: &mut [ObjectMeta]) {
+    files.sort_unstable_by(|one, other| {
+        let times = one.last_modified.cmp(&other.last_modified);
+        times.then_with(|| one.location.cmp(&other.location))
+    });
+}
+
+/// Returns a hash that changes with a file's content. A local file keeps it when it is renamed.
+fn version_hash(file: &ObjectMeta) -> u64 {
+    match &file.e_tag {
+        Some(etag) => hash_bytes(etag.as_bytes()),
+        None => hash_bytes(format!("{} {}", file.size, file.last_modified).as_bytes()),
+    }
+}
+
+/// Returns the lower half of that hash.
+pub(crate) fn version_of(file: &ObjectMeta) -> u32 {
+    version_hash(file) as u32
+}
+
+#[async_trait]
+impl Watch for FolderWatch {
+    async fn look(&self) -> Result<Vec<Split>> {
+        let now = self.pace.next().await;
+        let mut log = std::mem::take(&mut self.lock().log);
+        let files = self.place.files_so_far(&mut log).await;
+        self.lock().log = log;
+        let mut found = self.sort_out(files?, now)?;
+        found.sort_unstable_by(|one, other| {
+            (one.0, &one.1.location).cmp(&(other.0, &other.1.location))
+        });
+        let split = |(rank, file): (i64, ObjectMeta)| {
+            let position = Position { rank, ..Position::begin(&file) }.print();
+            Split { id: file.location.into(), position }
+        };
+        Ok(found.into_iter().map(split).collect())
+    }
+
+    fn add(&self, found: &[Split]) {
+        let state = &mut *self.lock();
+        for split in found {
+            let name = hash_bytes(split.id.as_bytes());
+            if let Some(version) = state.seen.get(&name) {
+                state.taken.insert(name, *version);
+            }
+        }
+    }
+
+    fn follows(&self) -> bool {
+        false
+    }
+
+    fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}
+
+    fn splits(&self) -> Vec<Split> {
+        self.lock().taken.splits()
+    }
+}

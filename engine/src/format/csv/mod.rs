@@ -1,0 +1,6 @@
+//! The CSV format (RFC 4180).
+
+pub(crate) mod header;
+pub(crate) mod reader;
+pub(crate) mod records;
+pub(crate) mod writer;

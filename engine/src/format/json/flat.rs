@@ -1,0 +1,236 @@
+//! JSON lines of the usual kind, read in one pass: only the values of wanted keys are looked at again.
+//!
+//! Arrow's reader copies every token first. It stays the judge: whatever is unusual or wrong here is left to it.
+
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{DataType, SchemaRef};
+
+use crate::format::field::parse_column;
+
+/// Objects and arrays within each other that are passed over.
+const DEPTH_MAX: usize = 32;
+
+/// Decodes lines that end at these places; `None` where columns are nested, wanted texts have escapes, or anything
+/// does not fit.
+pub(crate) fn decode(
+    schema: &SchemaRef,
+    text: &[u8],
+    ends: impl ExactSizeIterator<Item = usize>,
+) -> Option<RecordBatch> {
+    let count = ends.len();
+    let columns = schema.fields().iter().map(|field| {
+        Some(Column {
+            name: field.name(),
+            kinds: kinds_of(field.data_type())?,
+            values: vec![None; count],
+        })
+    });
+    let mut columns: Vec<Column<'_>> = columns.collect::<Option<_>>()?;
+    let (text, mut begin) = (std::str::from_utf8(text).ok()?, 0);
+    let mut layout = Vec::new();
+    for (row, end) in ends.enumerate() {
+        let mut line = Scanner { text: text.get(begin..end)?, at: 0 };
+        if line.row_like(&layout, &mut columns, row).is_none() {
+            line.at = 0;
+            line.any_row(&mut layout, &mut columns, row)?;
+        }
+        begin = line.peek().is_none().then_some(end)?;
+    }
+    let mut fits = true;
+    let arrays = schema.fields().iter().zip(columns).map(|(field, column)| {
+        parse_column(field.data_type(), column.values.into_iter(), &mut |_, _| fits = false)
+    });
+    let arrays = arrays.collect::<Option<_>>().filter(|_| fits)?;
+    let options = RecordBatchOptions::new().with_row_count(Some(count));
+    RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options).ok()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Null,
+    Boolean,
+    Number,
+    Text,
+    /// A text that may begin or end with a blank, which parsing would pass over.
+    PaddedText,
+    /// A text with escapes, an array or an object.
+    Compound,
+}
+
+/// Returns the kinds of values that mean in a column what their text does in CSV.
+fn kinds_of(data_type: &DataType) -> Option<&'static [Kind]> {
+    Some(match data_type {
+        DataType::Utf8View => &[Kind::Text, Kind::PaddedText, Kind::Number, Kind::Boolean],
+        DataType::Boolean => &[Kind::Boolean],
+        DataType::Date32 | DataType::Timestamp(_, None) => &[Kind::Text],
+        number if number.is_numeric() => &[Kind::Number],
+        _ => return None,
+    })
+}
+
+struct Column<'a> {
+    name: &'a str,
+    kinds: &'static [Kind],
+    values: Vec<Option<&'a str>>,
+}
+
+impl<'a> Column<'a> {
+    fn set(&mut self, row: usize, kind: Kind, value: &'a str) -> Option<()> {
+        self.values[row] = (kind != Kind::Null).then_some(value);
+        (kind == Kind::Null || self.kinds.contains(&kind)).then_some(())
+    }
+}
+
+/// What stands before each value of a line, from the end of the one before, and the value's column.
+type Layout<'a> = Vec<(&'a str, Option<usize>)>;
+
+/// Reads one line. Its methods return `None` where something else comes than they read.
+struct Scanner<'a> {
+    text: &'a str,
+    at: usize,
+}
+
+impl<'a> Scanner<'a> {
+    /// Reads a line that differs from another one in its values alone, as most do.
+    fn row_like(
+        &mut self,
+        layout: &Layout<'a>,
+        columns: &mut [Column<'a>],
+        row: usize,
+    ) -> Option<()> {
+        for (before, column) in layout {
+            self.at += self.rest().starts_with(before.as_bytes()).then_some(before.len())?;
+            let (kind, value) = self.value(0)?;
+            if let Some(column) = column {
+                columns[*column].set(row, kind, value)?;
+            }
+        }
+        self.take(b'}').filter(|()| !layout.is_empty())
+    }
+
+    /// Reads a line and notes its layout.
+    fn any_row(
+        &mut self,
+        layout: &mut Layout<'a>,
+        columns: &mut [Column<'a>],
+        row: usize,
+    ) -> Option<()> {
+        for column in layout.drain(..).filter_map(|(_, column)| column) {
+            columns[column].values[row] = None;
+        }
+        let mut end = 0;
+        self.list(*b"{}", |this| {
+            let key = this.key()?;
+            let column = columns.iter().position(|column| column.name == key);
+            layout.push((this.text.get(end..this.at)?, column));
+            let (kind, value) = this.value(0)?;
+            end = this.at;
+            column.map_or(Some(()), |column| columns[column].set(row, kind, value))
+        })
+    }
+
+    fn rest(&self) -> &'a [u8] {
+        &self.text.as_bytes()[self.at..]
+    }
+
+    /// Passes over blanks.
+    #[inline]
+    fn peek(&mut self) -> Option<u8> {
+        loop {
+            match self.text.as_bytes().get(self.at)? {
+                b' ' | b'\t' | b'\r' | b'\n' => self.at += 1,
+                byte => return Some(*byte),
+            }
+        }
+    }
+
+    #[inline]
+    fn take(&mut self, byte: u8) -> Option<()> {
+        (self.peek()? == byte).then(|| self.at += 1)
+    }
+
+    /// Reads items with commas between them, and their brackets.
+    fn list(
+        &mut self,
+        [open, close]: [u8; 2],
+        mut item: impl FnMut(&mut Self) -> Option<()>,
+    ) -> Option<()> {
+        self.take(open)?;
+        let mut has_more = self.peek()? != close;
+        while has_more {
+            item(self)?;
+            has_more = self.take(b',').is_some();
+        }
+        self.take(close)
+    }
+
+    fn key(&mut self) -> Option<&'a str> {
+        let (_, key) = self.string().filter(|(kind, _)| *kind != Kind::Compound)?;
+        self.take(b':').map(|()| key)
+    }
+
+    #[inline]
+    fn value(&mut self, depth: usize) -> Option<(Kind, &'a str)> {
+        let (first, rest) = (self.peek()?, self.rest());
+        let is_of_number =
+            |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
+        let (kind, length) = match first {
+            b'"' => return self.string(),
+            b'-' | b'0'..=b'9' => (Kind::Number, rest.iter().take_while(is_of_number).count()),
+            _ if rest.starts_with(b"null") => (Kind::Null, 4),
+            _ if rest.starts_with(b"true") => (Kind::Boolean, 4),
+            _ if rest.starts_with(b"false") => (Kind::Boolean, 5),
+            _ => return self.nested(depth + 1).map(|()| (Kind::Compound, "")),
+        };
+        self.at += length;
+        Some((kind, self.text.get(self.at - length..self.at)?))
+    }
+
+    #[inline(never)]
+    fn nested(&mut self, depth: usize) -> Option<()> {
+        match self.peek().filter(|_| depth < DEPTH_MAX)? {
+            b'{' => self.list(*b"{}", |this| this.key().and_then(|_| this.value(depth)).map(drop)),
+            _ => self.list(*b"[]", |this| this.value(depth).map(drop)),
+        }
+    }
+
+    #[inline]
+    fn string(&mut self) -> Option<(Kind, &'a str)> {
+        self.take(b'"')?;
+        let (begin, mut kind) = (self.at, Kind::Text);
+        loop {
+            self.at += quote_or_escape(self.rest())?;
+            match self.rest() {
+                [b'"', ..] => break,
+                [_, escaped, ..] if b"\"\\/bfnrt".contains(escaped) => {
+                    (self.at, kind) = (self.at + 2, Kind::Compound);
+                }
+                _ => return None,
+            }
+        }
+        let text = self.text.get(begin..self.at)?;
+        self.at += 1;
+        let is_plain = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_graphic);
+        let is_padded = kind == Kind::Text
+            && !(is_plain(text.as_bytes().first()) && is_plain(text.as_bytes().last()));
+        Some((if is_padded { Kind::PaddedText } else { kind }, text))
+    }
+}
+
+/// Looks at eight bytes at a time: most texts are over before `memchr` has begun.
+#[inline]
+fn quote_or_escape(bytes: &[u8]) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let zeros = |word: u64| word.wrapping_sub(ONES) & !word & (ONES << 7);
+    let (words, rest) = bytes.as_chunks();
+    for (index, word) in words.iter().map(|word| u64::from_le_bytes(*word)).enumerate() {
+        let found =
+            zeros(word ^ (ONES * u64::from(b'"'))) | zeros(word ^ (ONES * u64::from(b'\\')));
+        if found != 0 {
+            return Some(8 * index + found.trailing_zeros() as usize / 8);
+        }
+    }
+    Some(8 * words.len() + rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?)
+}

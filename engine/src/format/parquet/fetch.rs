@@ -1,0 +1,113 @@
+//! Fetches the bytes of a Parquet file, those of the next row group while one is decoded.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use parquet::arrow::arrow_reader::ArrowReaderOptions;
+use parquet::arrow::async_reader::AsyncFileReader;
+use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Fetches the last so many bytes of a file at once: the footer of most.
+const FOOTER_BYTES: usize = 64 << 10;
+
+/// The ranges of bytes that are asked for together: the wanted columns of a row group.
+pub(crate) type Request = Vec<Range<u64>>;
+
+type Fetch = AbortOnDropHandle<Result<Vec<Bytes>>>;
+
+/// Reads ranges of a file's bytes. Clones share what is read ahead.
+#[derive(Clone)]
+pub(crate) struct ParquetBytes {
+    store: Arc<dyn ObjectStore>,
+    meta: ObjectMeta,
+    /// The requests that are to come, in their order.
+    expected: Arc<[Request]>,
+    ahead: Arc<Mutex<Ahead>>,
+}
+
+#[derive(Default)]
+struct Ahead {
+    /// By the place of their request.
+    fetches: BTreeMap<usize, Fetch>,
+    /// The last request that was fetched ahead: none before it is any more, so nothing is fetched twice.
+    last: usize,
+}
+
+impl ParquetBytes {
+    pub(crate) fn new(store: Arc<dyn ObjectStore>, meta: ObjectMeta) -> Self {
+        Self { store, meta, expected: Arc::default(), ahead: Arc::default() }
+    }
+
+    /// Fetches each of these requests as soon as the one before it has come.
+    pub(crate) fn expect(&mut self, requests: impl Iterator<Item = Request>) {
+        self.expected = requests.collect();
+    }
+
+    /// Returns how much is fetched ahead at most, in bytes.
+    pub(crate) fn ahead_bytes(&self) -> usize {
+        let bytes = |request: &Request| request.iter().map(|it| it.end - it.start).sum::<u64>();
+        self.expected.iter().skip(1).map(bytes).max().unwrap_or(0) as usize
+    }
+
+    /// Begins with the request after this one, and returns this one's fetch if that has begun.
+    fn advance(&self, request: &Request) -> Option<Fetch> {
+        let place = self.expected.iter().position(|expected| expected == request)?;
+        let mut ahead = self.ahead.lock().unwrap_or_else(PoisonError::into_inner);
+        if ahead.last <= place {
+            ahead.last = place + 1;
+            if let Some(next) = self.expected.get(place + 1).cloned() {
+                let (store, file) = (Arc::clone(&self.store), self.meta.clone());
+                let fetch = tokio::spawn(async move { fetched(&*store, &file, &next).await });
+                ahead.fetches.insert(place + 1, AbortOnDropHandle::new(fetch));
+            }
+        }
+        ahead.fetches.remove(&place)
+    }
+}
+
+/// Fetches bytes of a file, and fails where they may be of another one under its name.
+async fn fetched(
+    store: &dyn ObjectStore,
+    file: &ObjectMeta,
+    ranges: &Request,
+) -> Result<Vec<Bytes>> {
+    let bytes = store.get_ranges(&file.location, ranges).await;
+    if file.e_tag.is_some() && store.head(&file.location).await?.e_tag != file.e_tag {
+        return Err(ParquetError::External("it was replaced while it was read".into()));
+    }
+    Ok(bytes?)
+}
+
+impl AsyncFileReader for ParquetBytes {
+    fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes>> {
+        self.store.get_range(&self.meta.location, range).map(|bytes| Ok(bytes?)).boxed()
+    }
+
+    fn get_byte_ranges(&mut self, ranges: Request) -> BoxFuture<'_, Result<Vec<Bytes>>> {
+        let fetch = async move {
+            match self.advance(&ranges) {
+                Some(fetch) => fetch.await.map_err(|error| ParquetError::External(error.into()))?,
+                None => fetched(&*self.store, &self.meta, &ranges).await,
+            }
+        };
+        fetch.boxed()
+    }
+
+    fn get_metadata<'a>(
+        &'a mut self,
+        options: Option<&'a ArrowReaderOptions>,
+    ) -> BoxFuture<'a, Result<Arc<ParquetMetaData>>> {
+        let size = self.meta.size;
+        let reader = ParquetMetaDataReader::new()
+            .with_prefetch_hint(Some(FOOTER_BYTES))
+            .with_arrow_reader_options(options);
+        async move { Ok(Arc::new(reader.load_and_finish(self, size).await?)) }.boxed()
+    }
+}

@@ -1,0 +1,182 @@
+//! Conditions by which the rows of a Parquet file are chosen while it is decoded.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::{filter_record_batch, prep_null_mask_filter};
+use arrow::datatypes::{Schema, SchemaRef};
+use arrow::error::ArrowError;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
+
+use super::columns::adapt_fields;
+use crate::{Error, Result};
+
+/// What rows meet.
+#[derive(Debug, Clone)]
+pub(crate) struct Condition {
+    /// Over the columns of `schema`.
+    pub(crate) expr: Arc<dyn PhysicalExpr>,
+    /// The columns that are looked at, as the table has them; all may be null.
+    pub(crate) schema: SchemaRef,
+}
+
+impl Condition {
+    /// Makes one of an expression over a table's columns, none of which has parts.
+    ///
+    /// # Errors
+    /// `Compute` where it is about another column.
+    pub(crate) fn new(expr: Arc<dyn PhysicalExpr>, table_schema: &Schema) -> Result<Self> {
+        let columns = collect_columns(&expr);
+        let is_read = |name: &str| columns.iter().any(|column| column.name() == name);
+        let read = table_schema.fields().iter().filter(|field| is_read(field.name()));
+        let read = read.map(|field| field.as_ref().clone().with_nullable(true));
+        let schema = Arc::new(Schema::new(read.collect::<Vec<_>>()));
+        let expr = reassign_expr_columns(expr, &schema)
+            .map_err(|error| Error::compute("prepare a condition on the rows of a file", error))?;
+        Ok(Self { expr, schema })
+    }
+
+    /// Tells for each row whether it meets the condition. Rows may have more columns than it needs.
+    fn evaluate(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
+        let columns =
+            adapt_fields(rows.columns(), rows.schema_ref().fields(), self.schema.fields())?;
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)?;
+        let met = self.expr.evaluate(&rows).and_then(|met| met.into_array(rows.num_rows()))?;
+        let met = met.as_boolean();
+        Ok(if met.null_count() == 0 { met.clone() } else { prep_null_mask_filter(met) })
+    }
+}
+
+/// For each row that was looked at and has not come out, whether it will.
+type Chosen = Arc<Mutex<VecDeque<BooleanBuffer>>>;
+
+/// Chooses rows by a condition and remembers which.
+#[derive(Debug, Clone)]
+pub(crate) struct Chooser {
+    condition: Condition,
+    chosen: Chosen,
+}
+
+impl Chooser {
+    /// Chooses by a condition.
+    pub(crate) fn new(condition: &Condition) -> Self {
+        Self { condition: condition.clone(), chosen: Chosen::default() }
+    }
+
+    /// Tells for each of the next rows of a file whether it is chosen.
+    pub(crate) fn choose(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
+        let chosen = self.condition.evaluate(rows)?;
+        let mut queue = self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
+        queue.push_back(chosen.values().clone());
+        Ok(chosen)
+    }
+
+    /// Leaves out the rows that are not chosen.
+    pub(crate) fn filter(&self, rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+        filter_record_batch(rows, &self.choose(rows)?)
+    }
+}
+
+/// Where in a file the rows are that come out of it.
+#[derive(Debug)]
+pub(crate) struct RowPlaces {
+    /// The rows that are still to be looked at or to come, in their order.
+    rows: VecDeque<Range<u64>>,
+    /// What was chosen of them; `None` where all are.
+    chosen: Option<Chosen>,
+}
+
+impl RowPlaces {
+    /// Begins with the rows that are looked at, and who chooses among them.
+    pub(crate) fn new(rows: Vec<Range<u64>>, chooser: Option<&Chooser>) -> Self {
+        Self { rows: rows.into(), chosen: chooser.map(|chooser| Arc::clone(&chooser.chosen)) }
+    }
+
+    /// Learns that the next so many rows have come out.
+    pub(crate) fn advance(&mut self, count: usize) {
+        let mut left = match &self.chosen {
+            Some(chosen) => looked_at(chosen, count),
+            None => count,
+        } as u64;
+        while left > 0
+            && let Some(rows) = self.rows.front_mut()
+        {
+            let here = left.min(rows.end - rows.start);
+            rows.start += here;
+            left -= here;
+            if rows.is_empty() {
+                self.rows.pop_front();
+            }
+        }
+    }
+
+    /// Learns that no more will come.
+    pub(crate) fn end(&mut self) {
+        self.rows.clear();
+    }
+
+    /// Returns the first row that may still come, if one may.
+    pub(crate) fn next(&self) -> Option<u64> {
+        self.rows.front().map(|rows| rows.start)
+    }
+}
+
+/// Returns how many rows were looked at to choose the next `count`, and forgets them.
+fn looked_at(chosen: &Chosen, mut count: usize) -> usize {
+    let mut chosen = chosen.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut rows = 0;
+    while count > 0
+        && let Some(first) = chosen.pop_front()
+    {
+        let here = first.count_set_bits();
+        if here <= count {
+            count -= here;
+            rows += first.len();
+        } else {
+            let taken = first.find_nth_set_bit_position(0, count);
+            chosen.push_front(first.slice(taken, first.len() - taken));
+            rows += taken;
+            count = 0;
+        }
+    }
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_that_were_chosen_are_found_in_their_file() {
+        let chosen = Chosen::default();
+        let bits = |bits: &str| bits.bytes().map(|bit| bit == b'1').collect::<BooleanBuffer>();
+        chosen.lock().unwrap().extend(["0110", "000", "1011"].map(bits));
+        let mut places = RowPlaces { rows: VecDeque::from([10..14, 20..27]), chosen: Some(chosen) };
+        let next = |places: &mut RowPlaces, count| {
+            places.advance(count);
+            places.next()
+        };
+        assert_eq!(next(&mut places, 0), Some(10));
+        assert_eq!(next(&mut places, 1), Some(12));
+        assert_eq!(
+            next(&mut places, 1),
+            Some(20),
+            "what follows the last of a batch is not chosen"
+        );
+        assert_eq!(next(&mut places, 2), Some(26));
+        assert_eq!(next(&mut places, 1), None);
+    }
+
+    #[test]
+    fn without_a_condition_rows_come_one_after_the_other() {
+        let mut places = RowPlaces::new(vec![3..5, 8..10], None);
+        places.advance(3);
+        assert_eq!(places.next(), Some(9));
+        places.end();
+        assert_eq!(places.next(), None);
+    }
+}

@@ -1,0 +1,242 @@
+//! Which rows of a Parquet file can meet a condition, by what the file says of its row groups and
+//! pages: the least and the greatest values, the number of nulls, and Bloom filters.
+
+use std::collections::HashSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, BooleanArray, UInt64Array};
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::pruning::PruningStatistics;
+use datafusion::common::{Column, ScalarValue};
+use datafusion::datasource::physical_plan::parquet::BloomFilterStatistics;
+use datafusion::physical_expr::utils::split_conjunction;
+use datafusion::physical_optimizer::pruning::{PruningPredicate, PruningPredicateBuilder};
+use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
+use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection};
+use parquet::arrow::async_reader::{AsyncFileReader, ParquetRecordBatchStreamBuilder};
+use parquet::basic::Type;
+use parquet::errors::Result as ParquetResult;
+
+use super::columns::adapt;
+use super::predicate::Condition;
+
+/// Returns the rows of a file that may meet a condition, in order.
+pub(crate) async fn candidates<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
+    file: &F,
+    metadata: &ArrowReaderMetadata,
+    condition: &Condition,
+) -> ParquetResult<Vec<Range<u64>>> {
+    let parts = split_conjunction(&condition.expr).into_iter().filter_map(|part| {
+        let builder =
+            PruningPredicateBuilder::new().with_file_schema(Arc::clone(&condition.schema));
+        builder.build(Arc::clone(part))
+    });
+    let parts: Vec<_> = parts.collect();
+    let mut rows: Vec<Range<u64>> = Vec::new();
+    let mut begin = 0;
+    for (group, found) in metadata.metadata().row_groups().iter().enumerate() {
+        let end = begin + found.num_rows() as u64;
+        let statistics = Statistics { metadata, condition, group, of_pages: None };
+        if parts.iter().all(|part| may_be_met(part, &statistics))
+            && !lacks_values(file, metadata, condition, group, &parts).await?
+        {
+            for page in pages(&parts, &statistics, found.num_rows() as usize) {
+                let page = begin + page.start as u64..begin + page.end as u64;
+                match rows.last_mut() {
+                    Some(last) if last.end == page.start => last.end = page.end,
+                    _ => rows.push(page),
+                }
+            }
+        }
+        begin = end;
+    }
+    Ok(rows)
+}
+
+/// Tells whether something that is described as a whole may have rows that meet a condition.
+fn may_be_met(part: &PruningPredicate, statistics: &impl PruningStatistics) -> bool {
+    part.prune(statistics).map_or(true, |kept| kept.contains(&true))
+}
+
+/// Returns the rows of the pages of a row group that may meet all parts of a condition, counted from
+/// its first row.
+fn pages(
+    parts: &[Arc<PruningPredicate>],
+    statistics: &Statistics<'_>,
+    rows: usize,
+) -> Vec<Range<usize>> {
+    let mut selection = RowSelection::from_consecutive_ranges(std::iter::once(0..rows), rows);
+    for part in parts {
+        let Some(column) = part.required_columns().single_column() else { continue };
+        let Some(firsts) = statistics.first_rows(column.name()) else { continue };
+        let statistics = Statistics { of_pages: Some(firsts.len()), ..*statistics };
+        let Ok(kept) = part.prune(&statistics) else { continue };
+        let ends = firsts[1..].iter().copied().chain([rows]);
+        let pages = firsts.iter().copied().zip(ends).map(|(first, end)| first..end);
+        let kept = pages.zip(kept).filter(|(_, kept)| *kept).map(|(page, _)| page);
+        let kept = RowSelection::from_consecutive_ranges(kept, rows);
+        selection = selection.intersection(&kept);
+    }
+    let mut next = 0;
+    let mut ranges = Vec::new();
+    for part in selection.iter() {
+        let range = next..next + part.row_count;
+        next = range.end;
+        if !part.skip {
+            ranges.push(range);
+        }
+    }
+    ranges
+}
+
+/// Tells by the Bloom filters of a row group, where it has some, that it has none of the values that a
+/// part of a condition asks for.
+async fn lacks_values<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
+    file: &F,
+    metadata: &ArrowReaderMetadata,
+    condition: &Condition,
+    group: usize,
+    parts: &[Arc<PruningPredicate>],
+) -> ParquetResult<bool> {
+    let statistics = Statistics { metadata, condition, group, of_pages: None };
+    let mut filters = BloomFilterStatistics::new();
+    let mut has_filters = false;
+    for name in parts.iter().flat_map(|part| part.literal_columns()) {
+        let Some(converter) = statistics.converter(&name) else { continue };
+        let found = converter.arrow_field().data_type();
+        let Some(leaf) = converter.parquet_column_index() else { continue };
+        let wanted = condition.schema.field_with_name(&name).map(Field::data_type);
+        // What is looked up is hashed as the file has it.
+        let is_same =
+            |wanted: &DataType| wanted == found || found.is_string() && wanted.is_string();
+        let column = metadata.metadata().row_group(group).column(leaf);
+        if column.bloom_filter_offset().is_none() || !wanted.is_ok_and(is_same) {
+            continue;
+        }
+        let mut file =
+            ParquetRecordBatchStreamBuilder::new_with_metadata(file.clone(), metadata.clone());
+        if let Some(filter) = file.get_row_group_column_bloom_filter(group, leaf).await? {
+            let length = column.column_descr().type_length();
+            filters.insert(name, filter, column.column_type(), length);
+            has_filters = true;
+        }
+    }
+    Ok(has_filters && !parts.iter().all(|part| may_be_met(part, &filters)))
+}
+
+/// What a file says of a row group or of its pages.
+#[derive(Clone, Copy)]
+struct Statistics<'a> {
+    metadata: &'a ArrowReaderMetadata,
+    condition: &'a Condition,
+    group: usize,
+    /// The number of pages, where it is about these; `None` for the row group as a whole.
+    of_pages: Option<usize>,
+}
+
+#[derive(Clone, Copy)]
+enum Bound {
+    Least,
+    Greatest,
+}
+
+impl<'a> Statistics<'a> {
+    /// Returns what reads about a column, where it is known how its values are ordered.
+    fn converter(&self, name: &str) -> Option<StatisticsConverter<'a>> {
+        let (found, file) = (self.metadata.schema().as_ref(), self.metadata.parquet_schema());
+        let converter = StatisticsConverter::try_new(name, found, file).ok()?;
+        let leaf = converter.parquet_column_index()?;
+        let wanted = self.condition.schema.field_with_name(name).ok()?;
+        let is_ordered = keeps_order(converter.arrow_field().data_type(), wanted.data_type())
+            && file.column(leaf).physical_type() != Type::INT96;
+        is_ordered.then(|| converter.with_missing_null_counts_as_zero(false))
+    }
+
+    /// Returns the first row of each page of a column, where the file tells of them.
+    fn first_rows(&self, name: &str) -> Option<Vec<usize>> {
+        let leaf = self.converter(name)?.parquet_column_index()?;
+        self.metadata.metadata().column_index()?;
+        let pages = self.metadata.metadata().offset_index()?.get(self.group)?.get(leaf)?;
+        let rows = self.metadata.metadata().row_group(self.group).num_rows() as usize;
+        let firsts = pages.page_locations().iter().map(|page| page.first_row_index as usize);
+        let firsts: Vec<usize> = firsts.collect();
+        // A file may say anything.
+        let is_sound = firsts.first() == Some(&0)
+            && firsts.last().is_some_and(|last| *last < rows)
+            && firsts.is_sorted_by(|one, next| one < next);
+        is_sound.then_some(firsts)
+    }
+
+    fn bound(&self, column: &Column, bound: Bound) -> Option<ArrayRef> {
+        let converter = self.converter(&column.name)?;
+        let metadata = self.metadata.metadata();
+        let found = if self.of_pages.is_some() {
+            let (columns, offsets) = (metadata.column_index()?, metadata.offset_index()?);
+            match bound {
+                Bound::Least => converter.data_page_mins(columns, offsets, [&self.group]),
+                Bound::Greatest => converter.data_page_maxes(columns, offsets, [&self.group]),
+            }
+        } else {
+            let group = metadata.row_group(self.group);
+            let statistics = group.column(converter.parquet_column_index()?).statistics()?;
+            if statistics.is_min_max_deprecated() {
+                // Nobody knows in which order.
+                return None;
+            }
+            match bound {
+                Bound::Least => converter.row_group_mins([group]),
+                Bound::Greatest => converter.row_group_maxes([group]),
+            }
+        };
+        let wanted = self.condition.schema.field_with_name(&column.name).ok()?;
+        adapt(&found.ok()?, wanted.data_type()).ok()
+    }
+}
+
+impl PruningStatistics for Statistics<'_> {
+    fn min_values(&self, column: &Column) -> Option<ArrayRef> {
+        self.bound(column, Bound::Least)
+    }
+
+    fn max_values(&self, column: &Column) -> Option<ArrayRef> {
+        self.bound(column, Bound::Greatest)
+    }
+
+    fn num_containers(&self) -> usize {
+        self.of_pages.unwrap_or(1)
+    }
+
+    fn null_counts(&self, column: &Column) -> Option<ArrayRef> {
+        let converter = self.converter(&column.name)?;
+        let metadata = self.metadata.metadata();
+        let counts = if self.of_pages.is_some() {
+            let (columns, offsets) = (metadata.column_index()?, metadata.offset_index()?);
+            converter.data_page_null_counts(columns, offsets, [&self.group])
+        } else {
+            converter.row_group_null_counts([metadata.row_group(self.group)])
+        };
+        Some(Arc::new(counts.ok()?))
+    }
+
+    fn row_counts(&self) -> Option<ArrayRef> {
+        let rows = self.metadata.metadata().row_group(self.group).num_rows() as u64;
+        self.of_pages.is_none().then(|| Arc::new(UInt64Array::from(vec![rows])) as ArrayRef)
+    }
+
+    fn contained(&self, _: &Column, _: &HashSet<ScalarValue>) -> Option<BooleanArray> {
+        None
+    }
+}
+
+/// Tells whether values of a file's type are in the same order as those of the table's that are made
+/// of them. Floating-point numbers are in another order in files than in queries, if in any: nobody
+/// counts those that are not numbers, nor tells zero from minus zero.
+fn keeps_order(found: &DataType, wanted: &DataType) -> bool {
+    match (found, wanted) {
+        (DataType::Timestamp(..), DataType::Timestamp(..)) => true,
+        (found, wanted) if found.is_integer() && wanted.is_integer() => true,
+        (found, wanted) if found.is_string() && wanted.is_string() => true,
+        (found, wanted) => found == wanted && !found.is_floating(),
+    }
+}

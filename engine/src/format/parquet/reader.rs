@@ -1,0 +1,337 @@
+//! Parquet to columns: only the leaves that are wanted are fetched and decoded, and of rows that are
+//! chosen by a condition no more than their pages.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{SchemaRef, TimeUnit};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use object_store::{ObjectMeta, ObjectStore};
+use parquet::arrow::ProjectionMask;
+use parquet::arrow::arrow_reader::{
+    ArrowPredicateFn, ArrowReaderMetadata, ArrowReaderOptions, RowFilter, RowSelection,
+};
+use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
+use parquet::errors::{ParquetError, Result as ParquetResult};
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
+
+use super::columns::{
+    adapt_fields, are_same_times, as_read, has_long_times, unit_of_long_times, wanted_leaves,
+};
+use super::fetch::ParquetBytes;
+use super::predicate::{Chooser, Condition, RowPlaces};
+use super::pruning::candidates;
+use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use crate::wording::tidy;
+use crate::{Error, Result};
+
+/// What errors name the store that are about what a file consists of.
+pub(crate) const PARQUET_STORE: &str = "parquet";
+
+/// What is decoded at a time of a column, at most, by the usual sizes of pages and dictionaries.
+const DECODED_BYTES: i64 = 2 << 20;
+
+/// What is kept of the columns of a condition that are wanted as well, rather than decoded twice.
+const CHOSEN_BYTES: usize = 16 << 20;
+
+/// Row groups with fewer rows are read together.
+const PIECE_ROWS_MIN: u64 = 8 * TARGET_BATCH_ROWS as u64;
+
+/// A Parquet file of which it is known what to read.
+pub(crate) struct ParquetFile {
+    name: String,
+    schema: SchemaRef,
+    file: ParquetBytes,
+    metadata: ArrowReaderMetadata,
+    leaves: Vec<usize>,
+    /// What rows meet, and the leaves that tell.
+    condition: Option<(Condition, Vec<usize>)>,
+    /// The rows that may meet it, in order.
+    candidates: Vec<Range<u64>>,
+}
+
+/// Rows of a Parquet file, one after the other.
+pub(crate) struct ParquetRows {
+    file: Arc<ParquetFile>,
+    rows: Rows,
+    places: RowPlaces,
+    /// The row before which reading ends.
+    end: u64,
+    /// What is in memory of the file while it is being read.
+    held_bytes: usize,
+}
+
+type Rows = BoxStream<'static, ParquetResult<RecordBatch>>;
+
+impl ParquetFile {
+    /// Opens a file for the columns in `schema` of the rows that meet a condition, where there is one.
+    /// `name` is for people.
+    pub(crate) async fn open(
+        store: Arc<dyn ObjectStore>,
+        meta: ObjectMeta,
+        name: &str,
+        schema: &SchemaRef,
+        condition: Option<Condition>,
+    ) -> Result<Self> {
+        let mut file = ParquetBytes::new(store, meta);
+        let pages =
+            if condition.is_some() { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip };
+        let options = ArrowReaderOptions::new().with_page_index_policy(pages);
+        let metadata = ArrowReaderMetadata::load_async(&mut file, options);
+        let metadata = metadata.await.map_err(|error| opened(name, error))?;
+        let leaves = |wanted: &SchemaRef| {
+            wanted_leaves(metadata.schema().fields(), wanted.fields())
+                .map_err(|reason| Error::Invalid(format!("'{name}': {reason}")))
+        };
+        let all_rows = 0..metadata.metadata().file_metadata().num_rows() as u64;
+        let (condition, candidates) = match condition {
+            Some(condition) => {
+                let rows = candidates(&file, &metadata, &condition).await;
+                let leaves = leaves(&condition.schema)?;
+                (Some((condition, leaves)), rows.map_err(|error| opened(name, error))?)
+            }
+            None => (None, vec![all_rows]),
+        };
+        let leaves = leaves(schema)?;
+        let (name, schema) = (name.to_owned(), Arc::clone(schema));
+        Ok(Self { name, schema, file, metadata, leaves, condition, candidates })
+    }
+
+    /// Has each row group of some rows fetched while the one before it is decoded. Not under a condition:
+    /// which pages are needed is not known before.
+    pub(crate) fn read_ahead(&mut self, rows: &Range<u64>) {
+        if self.condition.is_some() {
+            return;
+        }
+        let metadata = self.metadata.metadata();
+        let (groups, _) = groups_of(metadata, &within(&self.candidates, rows));
+        let leaves = self.all_leaves();
+        let request = |group| {
+            let columns =
+                leaves.iter().map(|leaf| metadata.row_group(group).column(*leaf).byte_range());
+            columns.map(|(start, length)| start..start + length).collect()
+        };
+        self.file.expect(groups.into_iter().map(request));
+    }
+
+    /// Returns where a piece ends that begins with `row`: after some whole row groups.
+    pub(crate) fn piece_end(&self, row: u64) -> u64 {
+        self.group_end(row + PIECE_ROWS_MIN)
+    }
+
+    /// Divides the rows into at most so many parts of whole row groups.
+    pub(crate) fn parts(&self, count: usize) -> Vec<Range<u64>> {
+        let (rows, count) = (self.num_rows(), count as u64);
+        let mut ends: Vec<_> =
+            (1..=count).map(|part| self.group_end(rows * part / count)).collect();
+        ends.dedup();
+        ends.into_iter().scan(0, |start, end| Some(std::mem::replace(start, end)..end)).collect()
+    }
+
+    /// Returns the first end of a row group that is not before a row.
+    fn group_end(&self, row: u64) -> u64 {
+        let groups = self.metadata.metadata().row_groups().iter();
+        let mut ends = groups.scan(0, |end, group| {
+            *end += group.num_rows() as u64;
+            Some(*end)
+        });
+        ends.find(|end| *end >= row).unwrap_or_else(|| self.num_rows())
+    }
+
+    /// Returns the number of all rows.
+    pub(crate) fn num_rows(&self) -> u64 {
+        self.metadata.metadata().file_metadata().num_rows() as u64
+    }
+
+    /// Begins to read these rows. The end is that of a row group, or beyond the last.
+    pub(crate) fn rows(self: Arc<Self>, range: Range<u64>) -> Result<ParquetRows> {
+        let end = range.end.min(self.num_rows());
+        let candidates = within(&self.candidates, &(range.start..end));
+        let chooser = self.condition.as_ref().map(|(condition, _)| Chooser::new(condition));
+        let places = RowPlaces::new(candidates.clone(), chooser.as_ref());
+        let rows = self.decode(&candidates, chooser).map_err(|error| opened(&self.name, error))?;
+        let held_bytes =
+            held_bytes(self.metadata.metadata(), &self.all_leaves()) + self.file.ahead_bytes();
+        Ok(ParquetRows { rows, places, end, held_bytes, file: self })
+    }
+
+    /// Returns the leaves that are wanted and those of the condition.
+    fn all_leaves(&self) -> Vec<usize> {
+        let of_condition = self.condition.iter().flat_map(|(_, leaves)| leaves);
+        let mut leaves: Vec<usize> = self.leaves.iter().chain(of_condition).copied().collect();
+        leaves.sort_unstable();
+        leaves.dedup();
+        leaves
+    }
+
+    /// Begins to decode those of some rows that are chosen.
+    fn decode(&self, rows: &[Range<u64>], chooser: Option<Chooser>) -> ParquetResult<Rows> {
+        let of_condition =
+            self.condition.iter().flat_map(|(condition, _)| condition.schema.fields());
+        let fields = self.schema.fields().iter().chain(of_condition).cloned().collect();
+        let unit = unit_of_long_times(&fields);
+        let all_leaves = self.all_leaves();
+        if unit != TimeUnit::Nanosecond
+            || !has_long_times(self.metadata.parquet_schema(), &all_leaves)
+        {
+            return self.decode_in(unit, rows, &self.leaves, chooser);
+        }
+        let in_unit = |unit| self.decode_in(unit, rows, &all_leaves, None);
+        let rows = checked(in_unit(unit)?, in_unit(TimeUnit::Second)?);
+        Ok(match chooser {
+            Some(chooser) => rows.map(move |rows| Ok(chooser.filter(&rows?)?)).boxed(),
+            None => rows,
+        })
+    }
+
+    /// Begins to decode leaves of rows, times of twelve bytes in `unit`.
+    fn decode_in(
+        &self,
+        unit: TimeUnit,
+        rows: &[Range<u64>],
+        leaves: &[usize],
+        chooser: Option<Chooser>,
+    ) -> ParquetResult<Rows> {
+        let (metadata, descriptor) = (self.metadata.metadata(), self.metadata.parquet_schema());
+        let schema = as_read(self.metadata.schema(), descriptor, unit);
+        let options = ArrowReaderOptions::new().with_schema(schema);
+        let as_read = ArrowReaderMetadata::try_new(Arc::clone(metadata), options)?;
+        let mask = |leaves: &[usize]| ProjectionMask::leaves(descriptor, leaves.iter().copied());
+        let (groups, selection) = groups_of(metadata, rows);
+        let mut builder =
+            ParquetRecordBatchStreamBuilder::new_with_metadata(self.file.clone(), as_read)
+                .with_row_groups(groups)
+                .with_projection(mask(leaves))
+                .with_batch_size(batch_rows(metadata, leaves))
+                .with_max_predicate_cache_size(CHOSEN_BYTES);
+        if let Some(selection) = selection {
+            builder = builder.with_row_selection(selection);
+        }
+        if let (Some(chooser), Some((_, leaves))) = (chooser, &self.condition) {
+            let choose = ArrowPredicateFn::new(mask(leaves), move |rows| chooser.choose(&rows));
+            builder = builder.with_row_filter(RowFilter::new(vec![Box::new(choose)]));
+        }
+        Ok(builder.build()?.boxed())
+    }
+}
+
+impl ParquetRows {
+    /// Returns an estimate of the bytes that it holds.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        if self.ended() { 0 } else { self.held_bytes }
+    }
+
+    /// Tells whether the rows that were returned are known to be all.
+    pub(crate) fn ended(&self) -> bool {
+        self.places.next().is_none()
+    }
+
+    /// Returns the number of the row in the file with which reading goes on.
+    pub(crate) fn next_row(&self) -> u64 {
+        self.places.next().unwrap_or(self.end)
+    }
+
+    /// Returns the next rows, or `None` at the end.
+    pub(crate) async fn read(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(rows) = self.rows.next().await else {
+            self.places.end();
+            return Ok(None);
+        };
+        let ParquetFile { name, schema, .. } = self.file.as_ref();
+        let rows = rows.map_err(|error| opened(name, error))?;
+        self.places.advance(rows.num_rows());
+        let columns = adapt_fields(rows.columns(), rows.schema_ref().fields(), schema.fields());
+        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
+        columns
+            .and_then(|columns| {
+                RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
+            })
+            .map(Some)
+            .map_err(|error| Error::compute(format!("read rows of '{name}'"), error))
+    }
+}
+
+fn opened(name: &str, error: ParquetError) -> Error {
+    let source = match error {
+        ParquetError::External(source) => source,
+        other => Box::new(other),
+    };
+    match source.downcast::<object_store::Error>() {
+        Ok(error) => Error::storage(format!("read '{name}'"), *error),
+        Err(source) => {
+            let source = tidy(&source.to_string()).into();
+            Error::storage(
+                format!("read '{name}' as parquet"),
+                object_store::Error::Generic { store: PARQUET_STORE, source },
+            )
+        }
+    }
+}
+
+/// Returns how many rows make a batch: fewer where rows are wide.
+fn batch_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
+    let groups = metadata.row_groups().iter();
+    let group_rows = |group: &RowGroupMetaData| {
+        let bytes = leaves.iter().map(|leaf| group.column(*leaf).uncompressed_size()).sum::<i64>();
+        (TARGET_BATCH_BYTES as i64).saturating_mul(group.num_rows()) / bytes.max(1)
+    };
+    let rows = groups.filter(|group| group.num_rows() > 0).map(group_rows).min();
+    rows.unwrap_or(i64::MAX).clamp(1, TARGET_BATCH_ROWS as i64) as usize
+}
+
+/// Returns what reading leaves takes: the wanted columns of a row group as they are in the file, and
+/// of each a page and a dictionary that are decoded.
+fn held_bytes(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
+    let bytes = |group: &RowGroupMetaData| {
+        let column = |leaf: &usize| {
+            let column = group.column(*leaf);
+            column.compressed_size() + column.uncompressed_size().min(DECODED_BYTES)
+        };
+        leaves.iter().map(column).sum::<i64>()
+    };
+    let largest = metadata.row_groups().iter().map(bytes).max();
+    usize::try_from(largest.unwrap_or(0)).unwrap_or(0)
+}
+
+/// Refuses times that were read in nanoseconds and are not those that were read in seconds.
+fn checked(rows: Rows, seconds: Rows) -> Rows {
+    let check = |(rows, seconds): (ParquetResult<RecordBatch>, ParquetResult<RecordBatch>)| {
+        let (rows, seconds) = (rows?, seconds?);
+        if are_same_times(&rows, &seconds)? {
+            return Ok(rows);
+        }
+        Err(ParquetError::General("a time does not fit into TIMESTAMP(9)".to_owned()))
+    };
+    rows.zip(seconds).map(check).boxed()
+}
+
+/// Returns what lies within a range.
+fn within(rows: &[Range<u64>], range: &Range<u64>) -> Vec<Range<u64>> {
+    let parts = rows.iter().map(|part| part.start.max(range.start)..part.end.min(range.end));
+    parts.filter(|part| !part.is_empty()).collect()
+}
+
+/// Returns the row groups that hold any of some rows, and which of theirs these are, unless all.
+fn groups_of(
+    metadata: &ParquetMetaData,
+    rows: &[Range<u64>],
+) -> (Vec<usize>, Option<RowSelection>) {
+    let (mut groups, mut wanted) = (Vec::new(), Vec::new());
+    let (mut begin, mut in_groups) = (0, 0);
+    for (index, group) in metadata.row_groups().iter().enumerate() {
+        let count = group.num_rows() as u64;
+        let found = within(rows, &(begin..begin + count));
+        if !found.is_empty() {
+            let place = |row| in_groups + (row - begin) as usize;
+            wanted.extend(found.into_iter().map(|part| place(part.start)..place(part.end)));
+            groups.push(index);
+            in_groups += count as usize;
+        }
+        begin += count;
+    }
+    let selection = RowSelection::from_consecutive_ranges(wanted.into_iter(), in_groups);
+    let is_part = selection.row_count() < in_groups;
+    (groups, is_part.then_some(selection))
+}

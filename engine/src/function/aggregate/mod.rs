@@ -1,0 +1,5 @@
+//! Aggregate functions and accumulators that Rainstorm implements itself.
+
+pub(crate) mod percentile;
+pub(crate) mod sliding;
+pub(crate) mod sum;

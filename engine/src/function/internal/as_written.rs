@@ -1,0 +1,51 @@
+//! The function that keeps a cast in the names that DataFusion gives to expressions.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, FieldRef};
+use datafusion::common::internal_err;
+use datafusion::error::Result;
+use datafusion::logical_expr::{
+    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility,
+};
+
+/// The name of the function that returns its first argument. The second says how that is written.
+pub const AS_WRITTEN: &str = "as_written";
+
+pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![Arc::new(ScalarUDF::from(AsWritten {
+        signature: Signature::any(2, Volatility::Immutable),
+    }))]
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct AsWritten {
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for AsWritten {
+    fn name(&self) -> &'static str {
+        AS_WRITTEN
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        types.first().cloned().map_or_else(|| internal_err!("{AS_WRITTEN} takes arguments"), Ok)
+    }
+
+    fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        let Some(of) = args.arg_fields.first() else {
+            return internal_err!("{AS_WRITTEN} takes arguments");
+        };
+        Ok(Arc::new(Field::new(AS_WRITTEN, of.data_type().clone(), of.is_nullable())))
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let first = args.args.into_iter().next();
+        first.map_or_else(|| internal_err!("{AS_WRITTEN} takes arguments"), Ok)
+    }
+}

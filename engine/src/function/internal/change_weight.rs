@@ -1,0 +1,24 @@
+//! What a line of a changelog does to the number of its row's copies.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, Int64Array};
+use arrow::datatypes::DataType;
+use datafusion::error::Result;
+use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+
+use crate::function::udf::Scalar;
+use crate::row_kind::RowKind;
+
+/// The function that is 1 of `+I` and `+U`, -1 of `-U` and `-D`, and fails of all else.
+pub const CHANGE_WEIGHT: &str = "change_weight";
+
+pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![Scalar::new(CHANGE_WEIGHT, &[&[DataType::Utf8View]], |_| DataType::Int64, weights).udf()]
+}
+
+fn weights(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let weight = |kind| Ok(if RowKind::of(kind)?.adds() { 1_i64 } else { -1 });
+    let kinds = args.args[0].to_array(args.number_rows)?;
+    Ok(Arc::new(kinds.as_string_view().iter().map(weight).collect::<Result<Int64Array>>()?))
+}

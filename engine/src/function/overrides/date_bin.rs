@@ -1,0 +1,70 @@
+//! DATE_BIN for all times that there are: DataFusion computes in nanoseconds, which know none before 1677 or
+//! after 2262, and answers NULL for those.
+
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray, Int64Array};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
+use datafusion::common::{ScalarValue, exec_err};
+use datafusion::error::Result;
+use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
+
+use crate::function::internal::floor_cast::per_second;
+use crate::function::udf::called_by;
+
+const NANOSECONDS: i64 = 1_000_000_000;
+const NANOSECONDS_PER_DAY: i64 = 86_400 * NANOSECONDS;
+
+/// Mends the function, if it is this one.
+pub(crate) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    if udf.name() == "date_bin" { called_by(call, udf) } else { udf }
+}
+
+fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let given = args.args.clone();
+    if let [ColumnarValue::Scalar(width), times] = given.as_slice()
+        && let Some(width) = units(width, &times.data_type())
+    {
+        let times = times.to_array(args.number_rows)?;
+        return Ok(ColumnarValue::Array(binned(&times, width)?));
+    }
+    let rows = args.number_rows;
+    let bins = inner.invoke_with_args(args)?;
+    if nulls(&bins, rows)? > 0 {
+        let given = given.iter().map(|value| nulls(value, rows)).sum::<Result<usize>>()?;
+        if given == 0 {
+            return exec_err!("Timestamp out of range");
+        }
+    }
+    Ok(bins)
+}
+
+fn nulls(value: &ColumnarValue, rows: usize) -> Result<usize> {
+    Ok(value.to_array(rows)?.logical_null_count())
+}
+
+/// Returns how many units of a time an interval has, where these are whole and of one length.
+fn units(width: &ScalarValue, times: &DataType) -> Option<i64> {
+    let (ScalarValue::IntervalMonthDayNano(Some(width)), DataType::Timestamp(unit, _)) =
+        (width, times)
+    else {
+        return None;
+    };
+    let days = i64::from(width.days).checked_mul(NANOSECONDS_PER_DAY)?;
+    let nanoseconds = days.checked_add(width.nanoseconds)?;
+    let unit = NANOSECONDS / per_second(*unit);
+    let is_whole = width.months == 0 && nanoseconds > 0 && nanoseconds % unit == 0;
+    is_whole.then(|| nanoseconds / unit)
+}
+
+/// Takes times down to multiples of a width since 1970.
+fn binned(times: &ArrayRef, width: i64) -> Result<ArrayRef> {
+    // Both casts keep the numbers as they are.
+    let numbers = cast(times, &DataType::Int64)?;
+    let bins: Int64Array = numbers
+        .as_primitive::<Int64Type>()
+        .try_unary(|number| number.checked_sub(number.rem_euclid(width)).ok_or(()))
+        .or_else(|()| exec_err!("Timestamp out of range"))?;
+    Ok(cast(&bins, times.data_type())?)
+}

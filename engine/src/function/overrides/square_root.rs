@@ -1,0 +1,21 @@
+//! SQRT, which is NaN for negative numbers as LN and POWER are: one row must not end a stream.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, Float64Array};
+use arrow::datatypes::{DataType, Float64Type};
+use datafusion::error::Result;
+use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+
+use crate::function::udf::Scalar;
+
+pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let number = DataType::Float64;
+    vec![Scalar::new("sqrt", &[&[number]], |_| DataType::Float64, square_roots).udf()]
+}
+
+fn square_roots(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+    let numbers = args.args[0].to_array(args.number_rows)?;
+    let roots: Float64Array = numbers.as_primitive::<Float64Type>().unary(f64::sqrt);
+    Ok(Arc::new(roots))
+}

@@ -1,0 +1,215 @@
+//! Which function a name means.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use datafusion::common::plan_err;
+use datafusion::error::Result;
+use datafusion::execution::FunctionRegistry;
+use datafusion::execution::SessionStateDefaults;
+use datafusion::logical_expr::planner::ExprPlanner;
+use datafusion::logical_expr::{AggregateUDF, HigherOrderUDF, ScalarUDF, WindowUDF};
+
+use super::aggregate::percentile;
+use super::internal::arithmetic::{Links, LongQuotients};
+use super::overrides::date_bin;
+use super::overrides::date_trunc;
+use super::overrides::rounding;
+use super::overrides::size_limit;
+use super::overrides::sql_types;
+use super::scalar::interval_arithmetic::{INTERVAL_TIMES, IntervalArithmetic};
+use super::window::session::{SESSION_PARTS, session_parts};
+use super::{
+    AS_WRITTEN, ASSIGN, Arithmetic, CHANGE_WEIGHT, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS,
+    EQUAL_NANS, FIRST_IN_ORDER, INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY,
+    LIKE_PATTERN, RENAME_FIELDS, SORT_KEY, STAGED, TIMESTAMP_TEXT, TO_COARSER, WIDE_SUM,
+    WITH_ORDINALITY, WRAPPING_SUM,
+};
+use crate::time::ClockRef;
+
+/// All functions by name, aliases included. Names are looked up whatever their case.
+///
+/// The planner finds functions here, and a worker that decodes a shipped expression finds the
+/// same ones under the same names.
+#[derive(Debug, Clone)]
+pub struct Registry {
+    scalar: BTreeMap<String, Arc<ScalarUDF>>,
+    aggregate: BTreeMap<String, Arc<AggregateUDF>>,
+    window: BTreeMap<String, Arc<WindowUDF>>,
+    expr_planners: Vec<Arc<dyn ExprPlanner>>,
+}
+
+/// Returns DataFusion's functions with Flink's added; where both have a name, Flink's meaning
+/// holds. Functions of the current time read `clock`.
+#[must_use]
+pub fn registry(clock: &ClockRef) -> Registry {
+    let mut expr_planners = SessionStateDefaults::default_expr_planners();
+    expr_planners.push(Arc::new(LongQuotients));
+    expr_planners.push(Arc::new(Links));
+    expr_planners.push(Arc::new(IntervalArithmetic));
+    let mut registry = Registry {
+        scalar: BTreeMap::new(),
+        aggregate: BTreeMap::new(),
+        window: BTreeMap::new(),
+        expr_planners,
+    };
+    for udf in SessionStateDefaults::default_scalar_functions() {
+        let udf = date_trunc::of_scalar(date_bin::of_scalar(size_limit::of_scalar(udf)));
+        registry.add_scalar(&rounding::of_scalar(sql_types::of_scalar(udf)));
+    }
+    let aggregates = SessionStateDefaults::default_aggregate_functions();
+    for udf in aggregates.into_iter().map(sql_types::of_aggregate).chain(percentile::functions()) {
+        insert(&mut registry.aggregate, udf.name(), udf.aliases(), &udf);
+    }
+    let windows = SessionStateDefaults::default_window_functions();
+    for udf in windows.into_iter().map(sql_types::of_window).chain(session_parts()) {
+        insert(&mut registry.window, udf.name(), udf.aliases(), &udf);
+    }
+    for udf in super::aggregates() {
+        insert(&mut registry.aggregate, udf.name(), udf.aliases(), &udf);
+    }
+    for udf in super::functions(clock) {
+        registry.add_scalar(&udf);
+    }
+    registry
+}
+
+fn insert<T>(
+    map: &mut BTreeMap<String, Arc<T>>,
+    name: &str,
+    aliases: &[String],
+    function: &Arc<T>,
+) -> Option<Arc<T>> {
+    for alias in aliases {
+        map.insert(alias.to_lowercase(), Arc::clone(function));
+    }
+    map.insert(name.to_lowercase(), Arc::clone(function))
+}
+
+/// Functions that plans are made of, and those about Arrow's types: they have no meaning in SQL.
+const INTERNAL: &[&str] = &[
+    AS_WRITTEN,
+    ASSIGN,
+    CHANGE_WEIGHT,
+    WITH_ORDINALITY,
+    CHECKED_CHAIN,
+    CHECKED_CONCAT,
+    EQUAL_FLOATS,
+    EQUAL_NANS,
+    FIRST_IN_ORDER,
+    INTERVAL_IN_DAYS,
+    INTERVAL_KEY,
+    INTERVAL_LENGTH,
+    INTERVAL_OF_KEY,
+    INTERVAL_TIMES,
+    LIKE_PATTERN,
+    RENAME_FIELDS,
+    SORT_KEY,
+    STAGED,
+    TIMESTAMP_TEXT,
+    TO_COARSER,
+    WIDE_SUM,
+    WRAPPING_SUM,
+    "arrow_cast",
+    "arrow_field",
+    "arrow_metadata",
+    "arrow_try_cast",
+    "cast_to_type",
+    "eq_any",
+    "file_row_index",
+    "ge_any",
+    "gt_any",
+    "input_file_name",
+    "le_any",
+    "lt_any",
+    "ne_any",
+    "try_cast_to_type",
+    "union_extract",
+    "union_tag",
+    "version",
+    "with_metadata",
+];
+
+impl Registry {
+    /// Adds a scalar function under its name and aliases, in place of what they meant before.
+    pub fn add_scalar(&mut self, udf: &Arc<ScalarUDF>) -> Option<Arc<ScalarUDF>> {
+        insert(&mut self.scalar, udf.name(), udf.aliases(), udf)
+    }
+
+    /// Finds a scalar function.
+    pub fn scalar(&self, name: &str) -> Option<Arc<ScalarUDF>> {
+        self.scalar.get(&name.to_lowercase()).cloned()
+    }
+
+    /// Finds an aggregate function.
+    pub fn aggregate(&self, name: &str) -> Option<Arc<AggregateUDF>> {
+        self.aggregate.get(&name.to_lowercase()).cloned()
+    }
+
+    /// Finds a window function, as in `OVER (…)`.
+    pub fn window(&self, name: &str) -> Option<Arc<WindowUDF>> {
+        self.window.get(&name.to_lowercase()).cloned()
+    }
+
+    /// Returns the names of what people call, in lower case, sorted, each once.
+    pub fn names(&self) -> Vec<&str> {
+        let mut names: Vec<&str> = self
+            .scalar
+            .keys()
+            .chain(self.aggregate.keys())
+            .chain(self.window.keys())
+            .map(String::as_str)
+            .filter(|name| !INTERNAL.contains(name) && !SESSION_PARTS.contains(name))
+            .filter(|name| Arithmetic::of(name).is_none())
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+}
+
+impl FunctionRegistry for Registry {
+    fn udfs(&self) -> HashSet<String> {
+        self.scalar.keys().cloned().collect()
+    }
+
+    fn higher_order_function_names(&self) -> HashSet<String> {
+        // Lambdas are not planned.
+        HashSet::new()
+    }
+
+    fn udafs(&self) -> HashSet<String> {
+        self.aggregate.keys().cloned().collect()
+    }
+
+    fn udwfs(&self) -> HashSet<String> {
+        self.window.keys().cloned().collect()
+    }
+
+    fn udf(&self, name: &str) -> Result<Arc<ScalarUDF>> {
+        self.scalar(name).map_or_else(|| plan_err!("there is no function {name}"), Ok)
+    }
+
+    fn higher_order_function(&self, name: &str) -> Result<Arc<HigherOrderUDF>> {
+        plan_err!("there is no function {name}")
+    }
+
+    fn udaf(&self, name: &str) -> Result<Arc<AggregateUDF>> {
+        self.aggregate(name).map_or_else(|| plan_err!("there is no aggregate {name}"), Ok)
+    }
+
+    fn udwf(&self, name: &str) -> Result<Arc<WindowUDF>> {
+        self.window(name).map_or_else(|| plan_err!("there is no window function {name}"), Ok)
+    }
+
+    fn register_udf(&mut self, udf: Arc<ScalarUDF>) -> Result<Option<Arc<ScalarUDF>>> {
+        Ok(self.add_scalar(&udf))
+    }
+
+    fn expr_planners(&self) -> Vec<Arc<dyn ExprPlanner>> {
+        self.expr_planners.clone()
+    }
+}

@@ -1,0 +1,9 @@
+//! Scalar functions that users call and that DataFusion lacks or defines differently.
+
+pub(crate) mod any;
+pub(crate) mod datetime;
+pub(crate) mod digest;
+pub(crate) mod element;
+pub(crate) mod interval_arithmetic;
+pub(crate) mod regexp;
+pub(crate) mod string;
