@@ -15,8 +15,8 @@ use futures::stream::{BoxStream, StreamExt as _};
 
 use super::counted::option;
 use super::{ConnectorContext, Read, Source, Split, SplitReader, TableOptions};
+use crate::batch::size::held_bytes;
 use crate::graph::SourceSpec;
-use crate::held::held_bytes;
 use crate::storage::{Storage, SystemRows, SystemScan};
 use crate::time::TimestampMs;
 use crate::{Error, Result};

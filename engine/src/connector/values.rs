@@ -16,9 +16,9 @@ use async_trait::async_trait;
 use super::counted::{option, wrong_option};
 use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
+use crate::batch::size::held_bytes;
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
-use crate::held::held_bytes;
 use crate::time::{ClockRef, Instant};
 use crate::{Error, Result};
 

@@ -19,7 +19,7 @@ pub(crate) use self::csv::header::{FirstRecord, first_record, hint, is_header, n
 pub(crate) use self::csv::reader::CsvDecoder;
 pub use self::csv::writer::write_csv;
 pub(crate) use self::parquet::predicate::Condition;
-pub(crate) use self::parquet::reader::{PARQUET_STORE, ParquetFile, ParquetRows};
+pub(crate) use self::parquet::reader::{ParquetFile, ParquetRows};
 pub use compression::Compression;
 pub(crate) use compression::{Compressor, Decompressor};
 pub(crate) use encoder::Encoder;

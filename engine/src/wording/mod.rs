@@ -2,6 +2,7 @@
 
 mod causes;
 mod foreign;
+pub(crate) mod function_names;
 mod literal;
 mod operators;
 #[cfg(test)]
@@ -21,9 +22,9 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
 pub use self::foreign::{in_plain_words, is_foreign};
-use crate::function::{
-    AS_WRITTEN, ASSIGN, Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS,
-    INTERVAL_TIMES, RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, operator_of,
+use self::function_names::{
+    AS_WRITTEN, ASSIGN, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
+    RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
 };
 
 /// Returns a type as SQL writes it, such as `ROW<a BIGINT, b STRING NOT NULL>`. Types without a
@@ -160,7 +161,7 @@ fn readable(expr: &Arc<dyn PhysicalExpr>) -> Option<String> {
         return Some(format!("CAST({of} AS {})", type_sql(call.return_type())));
     }
     let is_operator = [CHECKED_CHAIN, INTERVAL_TIMES].contains(&call.name());
-    if Arithmetic::of(call.name()).is_some() || is_operator {
+    if arithmetic_operator(call.name()).is_some() || is_operator {
         return None;
     }
     if [AS_WRITTEN, EQUAL_FLOATS, EQUAL_NANS, RENAME_FIELDS, SORT_KEY].contains(&call.name()) {

@@ -9,7 +9,7 @@ use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, Liter
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use super::expression_sql;
-use crate::function::{Arithmetic, CHECKED_CHAIN, INTERVAL_TIMES, operators_of_chain};
+use super::function_names::{CHECKED_CHAIN, INTERVAL_TIMES, arithmetic_operator, chain_operator};
 
 /// Writes what stands for operators with them: calls of arithmetic, and the CASE of an AND or OR
 /// that keeps its right side from being evaluated.
@@ -18,12 +18,14 @@ pub(super) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalEx
         return logic(case);
     }
     let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-    let between = |left, arithmetic: Arithmetic, right| -> Arc<dyn PhysicalExpr> {
-        Arc::new(BinaryExpr::new(left, arithmetic.operator(), right))
+    let between = |left, op: Operator, right| -> Arc<dyn PhysicalExpr> {
+        Arc::new(BinaryExpr::new(left, op, right))
     };
     if call.name() == CHECKED_CHAIN {
         let (operators, operands) = call.args().split_first()?;
-        let operators = operators_of_chain(operators.downcast_ref::<Literal>()?.value())?;
+        let symbols = operators.downcast_ref::<Literal>()?.value().try_as_str()??;
+        let operators: Vec<Operator> =
+            symbols.chars().map(chain_operator).collect::<Option<_>>()?;
         let (first, others) = operands.split_first()?;
         let steps = operators.into_iter().zip(others.iter().cloned());
         return Some(steps.fold(Arc::clone(first), |left, (op, right)| between(left, op, right)));
@@ -31,13 +33,13 @@ pub(super) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalEx
     if call.name() == INTERVAL_TIMES
         && let [interval, number] = call.args()
     {
-        return Some(between(Arc::clone(interval), Arithmetic::Multiply, Arc::clone(number)));
+        return Some(between(Arc::clone(interval), Operator::Multiply, Arc::clone(number)));
     }
-    let arithmetic = Arithmetic::of(call.name())?;
+    let op = arithmetic_operator(call.name())?;
     if let [operand] = call.args() {
         return Some(Arc::new(NegativeExpr::new(Arc::clone(operand))));
     }
-    call.args().iter().cloned().reduce(|left, right| between(left, arithmetic, right))
+    call.args().iter().cloned().reduce(|left, right| between(left, op, right))
 }
 
 /// Puts what stands on the right of an operator into brackets, where it would else be read as if it
@@ -46,8 +48,10 @@ pub(super) fn with_brackets(expr: Arc<dyn PhysicalExpr>) -> Transformed<Arc<dyn 
     let Some(binary) = expr.downcast_ref::<BinaryExpr>() else { return Transformed::no(expr) };
     let right = of_expr(binary.right()).unwrap_or_else(|| Arc::clone(binary.right()));
     let binds_alike = right.downcast_ref::<BinaryExpr>().is_some_and(|right| {
-        Arithmetic::of_symbol(*right.op()).is_some()
-            && right.op().precedence() == binary.op().precedence()
+        matches!(
+            right.op(),
+            Operator::Plus | Operator::Minus | Operator::Multiply | Operator::Divide
+        ) && right.op().precedence() == binary.op().precedence()
     });
     if !binds_alike {
         return Transformed::no(expr);

@@ -9,9 +9,9 @@ use arrow::datatypes::{DataType, Field, Fields};
 
 use super::options::Options;
 use super::values::{self, Length};
+use crate::batch::map_entries::last_entries;
 use crate::connector::counted::wrong_option;
 use crate::connector::random::{Draws, unit};
-use crate::map_entries::last_entries;
 use crate::time::TimestampMs;
 use crate::wording::type_sql;
 use crate::{Error, Result};

@@ -17,7 +17,7 @@ use crate::{Error, Result};
 /// connector it is a column as any.
 pub const CHANGELOG_COLUMN: &str = "changelog.column";
 /// The option that says which changes a changelog has: `all` or `upsert`.
-pub const CHANGELOG_MODE: &str = "changelog.mode";
+pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
 /// Columns that no file has and that order all rows of a table: a BIGINT and a STRING for the file, and a BIGINT
 /// within it. Files are in the order of their commits, else of their names, with that of their times before it where
 /// they are monitored.

@@ -14,11 +14,11 @@ use arrow::json::reader::Decoder;
 
 use super::flat;
 use super::values::bytes_of;
+use crate::batch::map_entries::{has_maps, last_entries};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::field::{parse_column, type_name};
 use crate::format::limits::{Excess, JSON_LINE_BYTES_MAX, is_nested_too_deeply, shortened};
 use crate::format::{Decoded, Malformed, RowDecoder};
-use crate::map_entries::{has_maps, last_entries};
 use crate::wording::{tidy, with_sql_types};
 use crate::{Error, Result};
 

@@ -24,11 +24,9 @@ use super::fetch::ParquetBytes;
 use super::predicate::{Chooser, Condition, RowPlaces};
 use super::pruning::candidates;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
+use crate::error::PARQUET_STORE;
 use crate::wording::tidy;
 use crate::{Error, Result};
-
-/// What errors name the store that are about what a file consists of.
-pub(crate) const PARQUET_STORE: &str = "parquet";
 
 /// What is decoded at a time of a column, at most, by the usual sizes of pages and dictionaries.
 const DECODED_BYTES: i64 = 2 << 20;

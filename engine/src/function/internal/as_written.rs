@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+pub use crate::wording::function_names::AS_WRITTEN;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::internal_err;
 use datafusion::error::Result;
@@ -9,9 +10,6 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
-
-/// The name of the function that returns its first argument. The second says how that is written.
-pub const AS_WRITTEN: &str = "as_written";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Arc::new(ScalarUDF::from(AsWritten {

@@ -16,12 +16,8 @@ use datafusion::logical_expr::{
 
 use super::floor_cast::to_coarser;
 use crate::Error;
+pub use crate::wording::function_names::ASSIGN;
 use crate::wording::{reason, type_sql};
-
-/// The name of the function that casts its first argument to the type of its second, a NULL, as the
-/// SQL standard assigns: fractions are rounded or cut as CAST does, what does not fit is an error.
-/// It names the table and the column, which are the third and the fourth argument.
-pub const ASSIGN: &str = "assign";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let signature = Signature::any(4, Volatility::Immutable);

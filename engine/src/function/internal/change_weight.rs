@@ -7,8 +7,8 @@ use arrow::datatypes::DataType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
+use crate::batch::RowKind;
 use crate::function::udf::Scalar;
-use crate::row_kind::RowKind;
 
 /// The function that is 1 of `+I` and `+U`, -1 of `-U` and `-D`, and fails of all else.
 pub const CHANGE_WEIGHT: &str = "change_weight";

@@ -17,11 +17,8 @@ use datafusion::logical_expr::{
 };
 
 use crate::function::nested::rebuilt;
+pub use crate::wording::function_names::TO_COARSER;
 use crate::wording::type_sql;
-
-/// The name of the function that casts its first argument to the type of its second, a NULL, where
-/// times in it get coarser.
-pub const TO_COARSER: &str = "to_coarser_time";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Arc::new(ScalarUDF::from(ToCoarser {

@@ -18,12 +18,8 @@ use datafusion::logical_expr::{
 };
 
 use crate::function::nested::rebuilt;
-
-/// The name of the function.
-pub const EQUAL_FLOATS: &str = "equal_floats";
-/// The one that leaves zeros as they are, for comparisons and what returns one of its arguments. A NaN that is computed
-/// has the sign bit, by which it would be below all numbers.
-pub const EQUAL_NANS: &str = "equal_nans";
+pub use crate::wording::function_names::EQUAL_FLOATS;
+pub use crate::wording::function_names::EQUAL_NANS;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let function = |name| EqualFloats { name, signature: Signature::any(1, Volatility::Immutable) };

@@ -13,11 +13,7 @@ use datafusion::logical_expr::{
 };
 
 use crate::function::nested::rebuilt;
-
-/// The name of the function that names the fields of its first argument as those of its second,
-/// which is a NULL of the wanted type. SQL casts rows by position, DataFusion by name: this goes
-/// between the two, so values and their types stay as they are.
-pub const RENAME_FIELDS: &str = "rename_fields";
+pub use crate::wording::function_names::RENAME_FIELDS;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Arc::new(ScalarUDF::from(RenameFields {

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+pub use crate::wording::function_names::SORT_KEY;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, UInt32Array, make_comparator};
 use arrow::compute::{SortOptions, take};
 use arrow::datatypes::DataType;
@@ -15,8 +16,6 @@ use datafusion::logical_expr::{
     Accumulator, ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-/// `sort_key(value, descending, nulls_first)`: bytes, never NULL, that rise as values do in that order.
-pub const SORT_KEY: &str = "sort_key";
 /// `first_in_order(array, descending)`: the least or greatest element that is not NULL.
 pub const FIRST_IN_ORDER: &str = "first_in_order";
 

@@ -6,6 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::wording::function_names::ANY_FUNCTIONS;
+pub use crate::wording::function_names::operator_of;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBuilder, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -24,23 +26,8 @@ use datafusion::physical_expr_common::datum::apply_cmp;
 /// false.
 #[must_use]
 pub fn any_function(op: Operator) -> Option<&'static str> {
-    OPERATORS.iter().find(|(known, _)| *known == op).map(|(_, name)| *name)
+    ANY_FUNCTIONS.iter().find(|(known, _)| *known == op).map(|(_, name)| *name)
 }
-
-/// Returns the operator of such a function.
-#[must_use]
-pub fn operator_of(function: &str) -> Option<Operator> {
-    OPERATORS.iter().find(|(_, name)| *name == function).map(|(op, _)| *op)
-}
-
-const OPERATORS: &[(Operator, &str)] = &[
-    (Operator::Eq, "eq_any"),
-    (Operator::NotEq, "ne_any"),
-    (Operator::Lt, "lt_any"),
-    (Operator::LtEq, "le_any"),
-    (Operator::Gt, "gt_any"),
-    (Operator::GtEq, "ge_any"),
-];
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let function = |(op, name): &(Operator, &'static str)| {
@@ -49,7 +36,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     };
     let contains = ArrayContains { signature: Signature::user_defined(Volatility::Immutable) };
     let contains = Arc::new(ScalarUDF::from(contains));
-    OPERATORS.iter().map(function).chain([contains]).collect()
+    ANY_FUNCTIONS.iter().map(function).chain([contains]).collect()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -22,10 +22,9 @@ use datafusion::logical_expr::{
 use crate::function::internal::interval_order::in_days_function;
 use crate::function::udf::Scalar;
 use crate::time::DAY_MS;
+pub(crate) use crate::wording::function_names::INTERVAL_TIMES;
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
-/// The name of the function that multiplies an interval by a whole number, part by part.
-pub(crate) const INTERVAL_TIMES: &str = "interval_times";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![times_function()]

@@ -23,7 +23,7 @@ use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFuncti
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_plan::windows::create_udwf_window_expr;
 
-use crate::batch_query::check_cancelled;
+use crate::cancellation::check_cancelled;
 use crate::function::aggregate::sliding;
 use crate::function::scalar::datetime::calendar::months_later;
 use crate::function::{aggregate_name, interval_length};

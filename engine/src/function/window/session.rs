@@ -10,7 +10,7 @@ use datafusion::logical_expr::{
     PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
 };
 
-use crate::operator::milliseconds;
+use crate::batch::columns::milliseconds;
 
 pub(crate) const SESSION_PARTS: [&str; 3] =
     ["start_of_session", "end_of_session", "time_of_session"];

@@ -27,18 +27,9 @@ use self::groups::SumGroups;
 use self::single::{DistinctSum, SingleSum};
 pub(crate) use self::total::{SumResult, Total, total_type};
 use crate::wording::aggregate_sql;
-
-/// The name of the SUM whose whole numbers wrap around, which a setting asks for.
-pub const WRAPPING_SUM: &str = "wrapping_sum";
-
-/// The name of the SUM whose results are as wide as whole numbers are held: they may not be emitted.
-pub const WIDE_SUM: &str = "wide_sum";
-
-/// Returns an aggregate's name in SQL.
-#[must_use]
-pub fn aggregate_name(function: &str) -> &str {
-    if [WRAPPING_SUM, WIDE_SUM].contains(&function) { "sum" } else { function }
-}
+pub use crate::wording::function_names::WIDE_SUM;
+pub use crate::wording::function_names::WRAPPING_SUM;
+pub use crate::wording::function_names::aggregate_name;
 
 pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
     ["sum", WRAPPING_SUM, WIDE_SUM].map(|name| Arc::new(AggregateUDF::from(Sum { name }))).to_vec()

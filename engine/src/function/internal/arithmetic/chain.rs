@@ -13,10 +13,8 @@ use datafusion::logical_expr::{
 };
 
 use super::{Arithmetic, result_type, step};
-
-/// The name of the function. Its first argument has the operators, as they are written; it computes
-/// from the left, `a + b - c` of `checked_chain('+-', a, b, c)`.
-pub const CHECKED_CHAIN: &str = "checked_chain";
+pub use crate::wording::function_names::CHECKED_CHAIN;
+use crate::wording::function_names::chain_operator;
 
 /// Writes the operators of a chain, for its first argument.
 #[must_use]
@@ -28,13 +26,7 @@ pub fn chain_operators(operators: &[Arithmetic]) -> Expr {
 /// Reads the operators of a chain from its first argument.
 #[must_use]
 pub fn operators_of_chain(written: &ScalarValue) -> Option<Vec<Arithmetic>> {
-    let operator = |written| match written {
-        '+' => Some(Arithmetic::Add),
-        '-' => Some(Arithmetic::Subtract),
-        '*' => Some(Arithmetic::Multiply),
-        '/' => Some(Arithmetic::Divide),
-        _ => None,
-    };
+    let operator = |symbol| chain_operator(symbol).and_then(Arithmetic::of_symbol);
     written.try_as_str().flatten()?.chars().map(operator).collect()
 }
 

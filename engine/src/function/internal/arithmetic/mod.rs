@@ -31,7 +31,7 @@ pub(crate) use self::decimals::rounded_quotient;
 pub use self::links::LINK;
 pub(crate) use self::links::Links;
 pub(crate) use self::quotient::LongQuotients;
-use crate::wording::type_sql;
+use crate::wording::{function_names, type_sql};
 
 /// What is computed, and checked to fit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -83,11 +83,11 @@ impl Arithmetic {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Add => "checked_add",
-            Self::Subtract => "checked_subtract",
-            Self::Multiply => "checked_multiply",
-            Self::Divide => "checked_divide",
-            Self::Negate => "checked_negate",
+            Self::Add => function_names::CHECKED_ADD,
+            Self::Subtract => function_names::CHECKED_SUBTRACT,
+            Self::Multiply => function_names::CHECKED_MULTIPLY,
+            Self::Divide => function_names::CHECKED_DIVIDE,
+            Self::Negate => function_names::CHECKED_NEGATE,
         }
     }
 

@@ -30,9 +30,7 @@ use self::evaluation::Program;
 use crate::function::pattern_cache::Lately;
 use crate::function::registry;
 use crate::time::{ClockRef, SystemClock};
-
-/// The name of the function that evaluates steps.
-pub const STAGED: &str = "staged";
+pub use crate::wording::function_names::STAGED;
 
 /// The description, the steps and the typed NULL come before the arguments.
 const HEADER_ARGUMENTS: usize = 3;

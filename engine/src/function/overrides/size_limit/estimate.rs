@@ -14,9 +14,10 @@ use datafusion::logical_expr::{
 };
 
 use super::{MAX_LENGTH, check_sizes, element_bytes, string_argument};
+use crate::batch::size::array_bytes;
 use crate::function::scalar::regexp::compiled;
 use crate::function::udf::{Integers, Texts};
-use crate::held::array_bytes;
+pub use crate::wording::function_names::CHECKED_CONCAT;
 
 /// The functions that [`check`] knows.
 pub(crate) const GROWING: &[&str] = &[
@@ -29,9 +30,6 @@ pub(crate) const GROWING: &[&str] = &[
     "regexp_replace",
     "replace",
 ];
-
-/// The name of `||` with a size check. It takes any number of strings.
-pub const CHECKED_CONCAT: &str = "checked_concat";
 
 /// A result that is surely smaller than this is estimated, which saves counting its matches.
 const ESTIMATED_BYTES_MAX: usize = 16 << 10;

@@ -13,8 +13,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use self::estimate::GROWING;
+use crate::batch::size::array_bytes;
 use crate::function::udf::{Integers, Texts, called_by, is_wrapped};
-use crate::held::array_bytes;
 
 /// The functions that count from one number to another.
 const COUNTING: &[&str] = &["generate_series", "range"];

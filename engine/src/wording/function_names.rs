@@ -1,0 +1,93 @@
+//! The names of the internal functions that stand for SQL syntax.
+//!
+//! The planner replaces operators and casts with calls of these functions, and messages show the
+//! calls as the user wrote them. `function` implements them; the names are here so that `wording`
+//! does not depend on it. Shipped plans and operator ids contain the names, so they must not
+//! change.
+
+use datafusion::logical_expr::Operator;
+
+/// `as_written(value, text)` returns `value`. `text` keeps a cast visible in the name that
+/// DataFusion derives for the expression.
+pub const AS_WRITTEN: &str = "as_written";
+/// `assign(value, typed NULL, table, column)` casts a value for INSERT, by the assignment rules of
+/// the SQL standard. Fractions are rounded or truncated as by CAST. A value that does not fit is an
+/// error that names the table and the column.
+pub const ASSIGN: &str = "assign";
+/// `checked_chain('+-', a, b, c)` computes `a + b - c` from left to right, with overflow checks.
+pub const CHECKED_CHAIN: &str = "checked_chain";
+/// `checked_concat(strings…)` is `||` with a size check.
+pub const CHECKED_CONCAT: &str = "checked_concat";
+/// `equal_floats(value)` replaces -0.0 with 0.0 and every NaN with the canonical NaN.
+pub const EQUAL_FLOATS: &str = "equal_floats";
+/// `equal_nans(value)` normalizes NaN only, for comparisons and for functions that return one of
+/// their arguments. A computed NaN has the sign bit set and would sort below all numbers.
+pub const EQUAL_NANS: &str = "equal_nans";
+/// `interval_times(interval, integer)` multiplies each field of an interval.
+pub(crate) const INTERVAL_TIMES: &str = "interval_times";
+/// `rename_fields(value, typed NULL)` gives the fields of `value` the names that the type of the
+/// NULL has at the same positions. Values and their types do not change.
+pub const RENAME_FIELDS: &str = "rename_fields";
+/// `sort_key(value, descending, nulls_first)` returns bytes, never NULL, that sort as the value
+/// does in that order.
+pub const SORT_KEY: &str = "sort_key";
+/// `staged(description, steps, typed NULL, arguments…)` evaluates a deeply nested expression step
+/// by step.
+pub const STAGED: &str = "staged";
+/// `to_coarser_time(value, typed NULL)` casts to the type of the NULL, rounding timestamps down
+/// where they lose precision.
+pub const TO_COARSER: &str = "to_coarser_time";
+/// The SUM whose integer result wraps around on overflow. A setting selects it.
+pub const WRAPPING_SUM: &str = "wrapping_sum";
+/// The SUM that returns its full-width total. It is for partial results, which are not emitted.
+pub const WIDE_SUM: &str = "wide_sum";
+
+pub(crate) const CHECKED_ADD: &str = "checked_add";
+pub(crate) const CHECKED_SUBTRACT: &str = "checked_subtract";
+pub(crate) const CHECKED_MULTIPLY: &str = "checked_multiply";
+pub(crate) const CHECKED_DIVIDE: &str = "checked_divide";
+pub(crate) const CHECKED_NEGATE: &str = "checked_negate";
+
+/// The function for each `value op ANY(array)`.
+pub(crate) const ANY_FUNCTIONS: &[(Operator, &str)] = &[
+    (Operator::Eq, "eq_any"),
+    (Operator::NotEq, "ne_any"),
+    (Operator::Lt, "lt_any"),
+    (Operator::LtEq, "le_any"),
+    (Operator::Gt, "gt_any"),
+    (Operator::GtEq, "ge_any"),
+];
+
+/// Returns the comparison operator of an ANY function, such as `=` for `eq_any`.
+#[must_use]
+pub fn operator_of(function: &str) -> Option<Operator> {
+    ANY_FUNCTIONS.iter().find(|(_, name)| *name == function).map(|(op, _)| *op)
+}
+
+/// Returns the SQL name of an aggregate function: `sum` for the internal variants of SUM.
+#[must_use]
+pub fn aggregate_name(function: &str) -> &str {
+    if [WRAPPING_SUM, WIDE_SUM].contains(&function) { "sum" } else { function }
+}
+
+/// Returns the operator that a checked arithmetic function stands for.
+pub(super) fn arithmetic_operator(function: &str) -> Option<Operator> {
+    match function {
+        CHECKED_ADD => Some(Operator::Plus),
+        CHECKED_SUBTRACT | CHECKED_NEGATE => Some(Operator::Minus),
+        CHECKED_MULTIPLY => Some(Operator::Multiply),
+        CHECKED_DIVIDE => Some(Operator::Divide),
+        _ => None,
+    }
+}
+
+/// Decodes one character of the first argument of [`CHECKED_CHAIN`].
+pub(crate) const fn chain_operator(symbol: char) -> Option<Operator> {
+    match symbol {
+        '+' => Some(Operator::Plus),
+        '-' => Some(Operator::Minus),
+        '*' => Some(Operator::Multiply),
+        '/' => Some(Operator::Divide),
+        _ => None,
+    }
+}
