@@ -19,8 +19,8 @@ pub(crate) fn own_thread(cancelled: &CancellationToken) {
     });
 }
 
-/// Fails on a thread of a cancelled batch query. It is for functions with long loops, which DataFusion
-/// calls without any context.
+/// Fails if this thread belongs to a cancelled batch query. For functions with long loops, which
+/// DataFusion calls without any context.
 pub(crate) fn check_cancelled() -> Result<()> {
     OWNER.with(|owner| owner.get().map_or(Ok(()), check))
 }

@@ -1,4 +1,4 @@
-//! The crate's one error type.
+//! The engine's error type.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -15,124 +15,123 @@ pub(crate) const PARQUET_STORE: &str = "parquet";
 /// The result of an engine call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// What went wrong in the engine.
+/// An error of the engine.
 ///
-/// Every variant documents its cause, the state it leaves behind and what the caller does.
+/// Each variant documents its cause, the state it leaves behind and what the caller should do.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// An expression or kernel failed on the rows given to it (division by zero, an overflow, a
-    /// cast that does not fit). The task's attempt is over; the job fails with this message,
-    /// since the same rows would fail again.
+    /// An expression or kernel failed on its input (division by zero, an overflow, an invalid
+    /// cast). The job fails without a restart, because the same rows would fail again.
     #[error("{context}")]
     Compute {
-        /// What was being done, as a verb phrase.
+        /// The failed operation, as a verb phrase.
         context: String,
-        /// What DataFusion or Arrow said.
+        /// The error from DataFusion or Arrow.
         #[source]
         source: Arc<ComputeFailure>,
     },
-    /// A row of an external input does not fit its schema or format, or one of a query does not
-    /// fit the table that it goes into. With `'on-error' = 'skip'` rows of inputs are counted and
-    /// left out, otherwise the job fails with this message.
+    /// An input row does not match its schema or format, or a result row does not fit its sink
+    /// table. With `'on-error' = 'skip'`, input rows are counted and skipped; otherwise the job
+    /// fails.
     #[error("{location}: {reason}")]
     MalformedRow {
-        /// File and line, as in `data/flights.csv:17`, or where the row was to go.
+        /// The file and line, as in `data/flights.csv:17`, or the destination of the row.
         location: String,
-        /// Which field, what was found and what was expected.
+        /// The field, the value found and the value expected.
         reason: String,
     },
-    /// A setting, a WITH option or a graph is not valid. Nothing has been started.
+    /// A setting, a `WITH` option or a job graph is invalid. Nothing has been started.
     #[error("{0}")]
     Invalid(String),
-    /// A file, directory or object store could not be read or written. What was published before
-    /// stays; the caller may try again.
+    /// A file, directory or object store could not be read or written. Published data is
+    /// unaffected; the caller may retry.
     #[error("{context}")]
     Storage {
-        /// What was being done, as a verb phrase with the path.
+        /// The failed operation, as a verb phrase with the path.
         context: String,
-        /// What the store said.
+        /// The error from the store.
         #[source]
         source: Arc<object_store::Error>,
     },
-    /// A local I/O call failed. The caller may try again.
+    /// A local I/O call failed. The caller may retry.
     #[error("{context}")]
     Io {
-        /// What was being done, as a verb phrase.
+        /// The failed operation, as a verb phrase.
         context: String,
-        /// What the operating system said.
+        /// The error from the operating system.
         #[source]
         source: Arc<std::io::Error>,
     },
-    /// A checkpoint cannot be read or does not fit the operator that restores from it. The job
-    /// is not started; another checkpoint or a changed query is needed.
+    /// A checkpoint is unreadable or does not match the operator that restores from it. The job
+    /// does not start; it needs another checkpoint or a different query.
     #[error("restore {what}: {reason}")]
     Restore {
-        /// Operator or file.
+        /// The operator, state table or file.
         what: String,
-        /// What does not fit.
+        /// The mismatch or corruption that was found.
         reason: String,
     },
-    /// The job's own memory limit is reached on a worker. The job fails; a larger limit, a shorter
-    /// `state.ttl` or more workers help.
+    /// The job reached its memory budget on a worker and fails. A larger budget, a shorter state
+    /// TTL or more workers help.
     #[error(
         "{operator} holds {held_bytes} bytes of state, over the worker's budget of {budget_bytes} bytes \
          for this job; raise it with SET 'state.memory-budget'"
     )]
     Memory {
-        /// The operator that asked for more.
+        /// The largest consumer in the job.
         operator: String,
-        /// What it holds.
+        /// The memory used by that consumer.
         held_bytes: usize,
         /// `state.memory-budget`.
         budget_bytes: usize,
     },
-    /// The memory limit that all jobs and queries of a process share is reached. The job fails; a
-    /// larger limit, fewer jobs or more workers help.
+    /// The memory limit shared by all jobs and queries of a process is reached, and the job fails.
+    /// A larger limit, fewer jobs or more workers help.
     #[error(
         "{operator} holds {held_bytes} bytes of state, over the process's memory limit of \
          {limit_bytes} bytes, of which other jobs and queries hold {other_jobs_bytes}; raise it with \
          --memory-limit or RAINSTORM_MEMORY_LIMIT, or add workers"
     )]
     ProcessMemory {
-        /// The operator of this job that holds most.
+        /// The largest consumer in this job.
         operator: String,
-        /// What it holds.
+        /// The memory used by that consumer.
         held_bytes: usize,
-        /// What all other jobs and queries of the process hold.
+        /// The memory used by all other jobs and queries of the process.
         other_jobs_bytes: usize,
         /// `--memory-limit`.
         limit_bytes: usize,
     },
-    /// The peer of a channel is gone because its task ended or failed. The attempt is over; its
-    /// cause is reported by that peer.
+    /// The task at the other end of a channel ended or failed. The attempt is over, and that task
+    /// reports the cause.
     #[error("channel closed by its peer")]
     Closed,
-    /// The task was told to stop. Nothing is wrong.
+    /// The task was cancelled. This is not a failure.
     #[error("cancelled")]
     Cancelled,
-    /// An invariant of the engine does not hold. The attempt is over; a bug to report.
+    /// An invariant of the engine was violated. The attempt is over; this is a bug.
     #[error("internal error: {0}")]
     Internal(String),
 }
 
-/// What a caller can do about an [`Error`].
+/// The class of an [`Error`], which determines how a caller reacts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// Trying again may succeed.
+    /// A retry may succeed.
     Retry,
-    /// The request is wrong and stays wrong.
+    /// The request is invalid, and a retry would fail too.
     Invalid,
-    /// The data is wrong.
+    /// The data is invalid.
     Data,
-    /// A resource is exhausted or gone for now.
+    /// A resource is temporarily exhausted or unavailable.
     Unavailable,
-    /// A defect of the program.
+    /// A bug in Rainstorm.
     Bug,
 }
 
-/// Tells whether what a store or the operating system says may pass: a file that is not there, or not for
-/// this user, stays so.
+/// Classifies a storage or I/O error as transient or permanent. A missing file and a denied
+/// permission are permanent.
 fn kind_of(error: &(dyn std::error::Error + 'static)) -> ErrorKind {
     use object_store::Error as Store;
     use std::io::ErrorKind as Io;
@@ -166,7 +165,7 @@ fn kind_of(error: &(dyn std::error::Error + 'static)) -> ErrorKind {
 }
 
 impl Error {
-    /// Makes an error of what somebody panicked with.
+    /// Converts the payload of a panic in `who` to an error.
     #[must_use]
     pub fn of_panic(who: &str, panic: &(dyn Any + Send)) -> Self {
         let text = panic.downcast_ref::<&str>().copied();
@@ -179,7 +178,7 @@ impl Error {
         }
     }
 
-    /// Tells what a caller can do about this error.
+    /// Returns the class of this error.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
@@ -195,8 +194,8 @@ impl Error {
         }
     }
 
-    /// Returns the causes, outer ones first, each told once and without what `object_store` says
-    /// around a store's own words.
+    /// Returns the chain of causes, outermost first, without repetitions and without the prefix
+    /// that `object_store` adds to a store's message.
     #[must_use]
     pub fn causes(&self) -> Vec<String> {
         let own = self.to_string();
@@ -205,7 +204,7 @@ impl Error {
         while let Some(cause) = next {
             next = cause.source();
             let text = cause.to_string();
-            // Also where the error came through `std::io`, which hides its type.
+            // Matches on text because an error that passed through `std::io` has lost its type.
             let around = text.strip_prefix("Generic ").and_then(|rest| rest.split_once(" error: "));
             let text = around.map_or(text.as_str(), |(_, own)| own);
             if !causes.last().unwrap_or(&own).ends_with(text) {
@@ -215,8 +214,8 @@ impl Error {
         causes
     }
 
-    /// Wraps a DataFusion error with what was being done. An error of the engine's own that has
-    /// only passed through DataFusion, as one of a table that it read, comes out as it was.
+    /// Wraps a DataFusion error with the failed operation. An engine error that only passed through
+    /// DataFusion, such as that of a table scan, is returned unchanged.
     pub fn compute(context: impl Into<String>, source: impl Into<DataFusionError>) -> Self {
         let source = source.into();
         if let DataFusionError::External(inner) = source.find_root()
@@ -227,14 +226,14 @@ impl Error {
         Self::Compute { context: context.into(), source: Arc::new(ComputeFailure(source)) }
     }
 
-    /// Wraps what a query failed with that DataFusion ran: no operator is known, so that the cause
-    /// speaks for itself.
+    /// Wraps the error of a batch query. The failing operator is unknown, so the cause becomes the
+    /// message.
     pub fn of_query(source: DataFusionError) -> Self {
         let context = reason(&source);
         Self::compute(context, source)
     }
 
-    /// Wraps what an expression over the columns of a schema failed with.
+    /// Wraps an error from evaluating `expr` over `schema`.
     pub(crate) fn expression(
         expr: &Arc<dyn PhysicalExpr>,
         schema: &Schema,
@@ -243,12 +242,12 @@ impl Error {
         Self::compute(format!("compute {}", written_sql(expr, schema)), source)
     }
 
-    /// Wraps an object store's error with what was being done.
+    /// Wraps an object store error with the failed operation.
     pub fn storage(context: impl Into<String>, source: object_store::Error) -> Self {
         Self::Storage { context: context.into(), source: Arc::new(source) }
     }
 
-    /// Wraps an I/O error with what was being done.
+    /// Wraps an I/O error with the failed operation.
     pub fn io(context: impl Into<String>, source: std::io::Error) -> Self {
         Self::Io { context: context.into(), source: Arc::new(source) }
     }

@@ -14,14 +14,14 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Tells whether a character is a C0 or C1 control, DEL, or a bidirectional embedding, override or
-/// isolate. Joiners and direction marks are part of ordinary text.
+/// Returns whether a character is a C0 or C1 control, DEL, or a bidirectional embedding, override
+/// or isolate. Joiners and direction marks are part of ordinary text.
 #[must_use]
 pub fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Escapes all control characters, so that the text stays on one line.
+/// Escapes all control characters, so that the string stays on one line.
 #[must_use]
 pub fn line(text: &str) -> Cow<'_, str> {
     escape_if(text, is_control)

@@ -1,20 +1,20 @@
-//! Newtypes for everything that has a number or a name.
+//! Identifiers of jobs, stages, operators, checkpoints and attempts.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Names one run of a job graph: letters, digits, `-` and `_`.
+/// Identifies one run of a job graph. It consists of letters, digits, `-` and `_`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct JobId(Arc<str>);
 
 impl JobId {
-    /// Makes an id of a name that is already unique.
+    /// Creates an id from a name that is already unique.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self(name.into())
     }
 
-    /// Returns the id as text.
+    /// Returns the id as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -39,8 +39,8 @@ impl StageId {
     }
 }
 
-/// Names an operator across runs, so that its state finds it again: a hash of the operator's
-/// signature and of its inputs (see [`crate::graph::structural_ids`]).
+/// Identifies an operator across runs, so that a restore can find its state. It is a hash of the
+/// operator's signature and inputs (see [`crate::graph::structural_ids`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct OperatorId(pub u64);
 
@@ -50,15 +50,16 @@ impl fmt::Display for OperatorId {
     }
 }
 
-/// Numbers the checkpoints of a job, from 1.
+/// A checkpoint number. The checkpoints of a job are numbered from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Epoch(pub u64);
 
-/// Counts the times a job was started or taken over; commands of older generations are refused.
+/// A fencing token that increases each time a job is started or taken over. Commands from older
+/// generations are rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Generation(pub u64);
 
-/// Counts the deployments within one generation.
+/// The number of a deployment within one [`Generation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Attempt(pub u32);
 

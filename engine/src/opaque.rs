@@ -1,4 +1,4 @@
-//! Values whose types the compiler does not look into.
+//! A type-erased shared pointer that reduces compile time.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 /// A shared value, like an [`Arc`], for plans and syntax trees.
 ///
-/// These are made of hundreds of types that refer to each other. For each async method whose future can reach one, the
-/// compiler proves anew that all are `Send` and `Sync`, which takes a second or more. Here it does so once.
+/// These consist of hundreds of mutually recursive types. For each async method whose future can
+/// reach one, the compiler proves again that all of them are `Send` and `Sync`, which takes a
+/// second or more. Behind this pointer it does so once.
 #[derive(Clone)]
 pub struct Opaque<T>(Arc<dyn Borrow<T> + Send + Sync>);
 

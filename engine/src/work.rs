@@ -1,6 +1,6 @@
-//! A count of the rows and entries that operators touch, for tests of how their work grows.
+//! Counts the rows and entries that operators touch, for tests of algorithmic complexity.
 //!
-//! Only test builds count. Each thread has its own count, so tests do not disturb each other.
+//! Only test builds count. The counter is thread-local, so tests do not disturb each other.
 
 #[cfg(test)]
 thread_local! {

@@ -12,7 +12,7 @@ use crate::{Error, Result};
 /// Returns a timestamp column in milliseconds, rounded down. Milliseconds are not copied.
 ///
 /// # Errors
-/// `Internal` where the column is not a timestamp.
+/// `Internal` if the column is not a timestamp.
 pub(crate) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     let DataType::Timestamp(unit, _) = column.data_type() else {
         return Err(Error::Internal(format!("an event time is a {}", column.data_type())));
@@ -32,8 +32,8 @@ pub(crate) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArra
     Ok(times)
 }
 
-/// Gives a result the type that its column declares. Mostly it has it already; nested types may
-/// differ in the names of their parts.
+/// Casts a column to the type of `field`. Usually it already has that type, but nested types can
+/// differ in their field names.
 pub(crate) fn conform(column: ArrayRef, field: &Field) -> Result<ArrayRef> {
     if column.data_type() == field.data_type() {
         return Ok(column);

@@ -1,4 +1,4 @@
-//! Maps whose keys may repeat where they come from.
+//! Removes duplicate keys from the maps of external input.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
 
-/// Tells whether there are maps in any of a schema's columns.
+/// Returns whether there are maps in any of a schema's columns.
 pub(crate) fn has_maps(schema: &Schema) -> bool {
     fn is_map(data_type: &DataType) -> bool {
         match data_type {
@@ -23,10 +23,10 @@ pub(crate) fn has_maps(schema: &Schema) -> bool {
     schema.fields().iter().any(|field| is_map(field.data_type()))
 }
 
-/// Keeps the last entry of each key of a map, as other readers of JSON do (RFC 8259, section 4).
+/// Keeps the last entry for each key of a map, as other JSON readers do (RFC 8259, section 4).
 ///
 /// # Errors
-/// Keys of a type that has no order.
+/// Fails if the key type cannot be ordered.
 pub(crate) fn last_entries(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     Ok(match column.data_type() {
         DataType::Struct(fields) => {
@@ -59,7 +59,7 @@ pub(crate) fn last_entries(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     })
 }
 
-/// Returns the indices of the entries that stay, and where each map's begin among them.
+/// Returns the indices of the retained entries, and the offset of each map among them.
 fn last_of_each_key(map: &MapArray) -> Result<(Vec<u32>, OffsetBuffer<i32>), ArrowError> {
     let mut kept = Vec::with_capacity(map.keys().len());
     let mut lengths = Vec::with_capacity(map.len());

@@ -1,4 +1,4 @@
-//! Batches of rows, and of changes to rows.
+//! [`Batch`], the unit of data between operators, and functions on its Arrow columns.
 
 pub(crate) mod columns;
 pub(crate) mod map_entries;
@@ -20,33 +20,33 @@ pub use self::row_kind::{RowKind, row_kinds};
 use self::size::row_bytes;
 use crate::{Error, Result};
 
-/// The number of rows that batches are gathered to where rows get scattered.
+/// The number of rows up to which small batches are coalesced, for example after partitioning.
 pub const TARGET_BATCH_ROWS: usize = 8192;
-/// The size that readers end a batch at where its rows are wide, in bytes.
+/// The size in bytes at which readers end a batch of wide rows.
 pub(crate) const TARGET_BATCH_BYTES: usize = 8 << 20;
 
-/// Rows of a stream, each with a weight: +1 inserts the row, -1 takes one equal row back.
+/// Rows of a stream, each with a weight: +1 inserts the row, and -1 retracts one equal row.
 ///
-/// A batch without weights is all insertions and pays nothing for them. Weights are -1 or +1,
-/// never null and as many as there are rows. The kinds +I, -U, +U and -D of Flink's changelogs
-/// are presentation, restored at sinks and clients.
+/// A batch without weights consists of insertions and has no overhead. Otherwise there is exactly
+/// one non-null weight per row. Flink's row kinds (`+I`, `-U`, `+U`, `-D`) are only presentation:
+/// sinks and clients derive them with [`row_kinds`].
 #[derive(Debug, Clone)]
 pub struct Batch {
     rows: RecordBatch,
     weights: Option<Int8Array>,
-    /// Key columns and each row's hash of them, from the exchange that has computed it. Whatever makes other
-    /// rows of these drops them.
+    /// Key columns and their hash for each row, cached by the exchange. Any operation that changes
+    /// the rows drops them.
     hashes: Option<Arc<(Vec<usize>, UInt64Array)>>,
 }
 
 impl Batch {
-    /// Makes a batch of insertions.
+    /// Creates a batch of insertions.
     #[must_use]
     pub fn insert(rows: RecordBatch) -> Self {
         Self { rows, weights: None, hashes: None }
     }
 
-    /// Makes a batch of changes.
+    /// Creates a batch of weighted changes.
     ///
     /// # Errors
     /// `Internal` unless there is one weight for every row.
@@ -61,7 +61,7 @@ impl Batch {
         Ok(Self { rows, weights: Some(weights), hashes: None })
     }
 
-    /// Puts other rows under the same weights.
+    /// Returns a batch with these rows and the same weights.
     ///
     /// # Errors
     /// `Internal` unless the number of rows is the same.
@@ -72,12 +72,12 @@ impl Batch {
         }
     }
 
-    /// Carries the hashes of some columns along.
+    /// Attaches the hashes of the columns `keys`.
     pub(crate) fn with_hashes(self, keys: &[usize], hashes: UInt64Array) -> Self {
         Self { hashes: Some(Arc::new((keys.to_vec(), hashes))), ..self }
     }
 
-    /// Returns each row's hash of these columns, if it is carried along.
+    /// Returns the cached hashes of the columns `keys`, if there are any.
     pub(crate) fn hashes_of(&self, keys: &[usize]) -> Option<&UInt64Array> {
         self.hashes.as_deref().filter(|(own, _)| own == keys).map(|(_, hashes)| hashes)
     }
@@ -88,7 +88,7 @@ impl Batch {
         &self.rows
     }
 
-    /// Returns the weights, or `None` where all rows are insertions.
+    /// Returns the weights, or `None` if all rows are insertions.
     #[must_use]
     pub fn weights(&self) -> Option<&Int8Array> {
         self.weights.as_ref()
@@ -118,13 +118,13 @@ impl Batch {
         self.rows.num_rows()
     }
 
-    /// Tells whether there are no rows.
+    /// Returns whether there are no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.num_rows() == 0
     }
 
-    /// Returns an estimate of the memory that its rows take, in bytes.
+    /// Returns an estimate of the size of the rows, in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         row_bytes(&self.rows) + self.weights.as_ref().map_or(0, Array::len)
@@ -143,7 +143,7 @@ impl Batch {
     /// Keeps the rows for which `mask` is true; null counts as false.
     ///
     /// # Errors
-    /// `Compute` where Arrow's kernel fails.
+    /// `Compute` if Arrow's kernel fails.
     pub fn filter(&self, mask: &BooleanArray) -> Result<Self> {
         let failed = |error| Error::compute("filter a batch", error);
         let rows = filter_record_batch(&self.rows, mask).map_err(failed)?;
@@ -160,7 +160,7 @@ impl Batch {
     /// Gathers the rows at `indices`, in their order.
     ///
     /// # Errors
-    /// `Compute` where Arrow's kernel fails.
+    /// `Compute` if Arrow's kernel fails.
     pub fn take(&self, indices: &UInt32Array) -> Result<Self> {
         let failed = |error| Error::compute("gather rows of a batch", error);
         let rows = take_arrays(self.rows.columns(), indices, None)
@@ -177,7 +177,7 @@ impl Batch {
     }
 }
 
-/// Makes `count` rows of columns, of which there are none where a query only counts.
+/// Creates a record batch of `count` rows. `columns` may be empty, as for `COUNT(*)`.
 pub(crate) fn record_batch(
     schema: SchemaRef,
     columns: Vec<ArrayRef>,

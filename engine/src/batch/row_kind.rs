@@ -1,4 +1,4 @@
-//! The kinds of changes as people see them: `+I`, `-U`, `+U` and `-D`.
+//! The row kinds `+I`, `-U`, `+U` and `-D`, in which changes are presented to users.
 
 use arrow::array::{Array, DynComparator, Int8Array, RecordBatch, make_comparator};
 use arrow::compute::SortOptions;
@@ -6,21 +6,21 @@ use datafusion::common::exec_err;
 
 use crate::{Error, Result};
 
-/// What a change does to a row, by Flink's names.
+/// The kind of a change, with Flink's names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowKind {
-    /// `+I`: the row is new.
+    /// `+I`: the row is inserted.
     Insert,
-    /// `-U`: the row is about to be replaced by the one that follows.
+    /// `-U`: the old row of an update. The new row follows.
     UpdateBefore,
-    /// `+U`: the row replaces the one before.
+    /// `+U`: the new row of an update.
     UpdateAfter,
-    /// `-D`: the row is gone.
+    /// `-D`: the row is deleted.
     Delete,
 }
 
 impl RowKind {
-    /// Reads the kind of a changelog's line.
+    /// Parses the row kind of a changelog record.
     pub(crate) fn of(symbol: Option<&str>) -> datafusion::error::Result<Self> {
         match symbol {
             Some("+I") => Ok(Self::Insert),
@@ -31,12 +31,12 @@ impl RowKind {
         }
     }
 
-    /// Tells whether a row comes with it, and does not go.
+    /// Returns whether the change adds a row rather than retracting one.
     pub(crate) fn adds(self) -> bool {
         matches!(self, Self::Insert | Self::UpdateAfter)
     }
 
-    /// Returns the two characters that stand for it.
+    /// Returns the two-character symbol, such as `+I`.
     #[must_use]
     pub fn symbol(self) -> &'static str {
         match self {
@@ -48,14 +48,14 @@ impl RowKind {
     }
 }
 
-/// Returns the kind of each row, given its weight.
+/// Derives the kind of each row from the weights.
 ///
-/// A row that is taken back right before another is inserted is updated by it, if both have the
-/// same values in the columns `key`, the upsert key of the stream; where none is known, in any
-/// case. Kinds are for people: no result depends on them.
+/// A retraction directly followed by an insertion is an update if both rows agree in `key`, the
+/// upsert key of the stream, or if no key is known. Row kinds are only presentation: no result
+/// depends on them.
 ///
 /// # Errors
-/// `Compute` where a column of the key cannot be compared.
+/// `Compute` if a column of the key cannot be compared.
 pub fn row_kinds(
     rows: &RecordBatch,
     weights: Option<&Int8Array>,

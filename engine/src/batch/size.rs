@@ -1,8 +1,8 @@
-//! How much memory rows take and keep alive.
+//! Measures the memory that batches use and retain.
 //!
-//! Arrow's own measure counts a buffer once for each array that shares it. The columns of a batch
-//! that came from another process are all slices of one message, and the batches into which a
-//! large one was cut share its buffers: both were counted many times over.
+//! Arrow's own measure counts a buffer once for each array that shares it, which overstates the
+//! size many times: the columns of a batch from another process are slices of one message, and the
+//! slices of a large batch share its buffers.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use arrow::array::{
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::datatypes::{ByteViewType, DataType};
 
-/// The bytes that batches keep alive: each allocation counts once and whole, however many of them use it. Those of
-/// one Parquet row group share its dictionaries.
+/// Tracks the memory retained by a set of batches. Each allocation counts once and in full, however
+/// many batches share it, as those of one Parquet row group share its dictionaries.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    /// How often each allocation is used, by its address.
+    /// The number of uses of each allocation, by address.
     uses: HashMap<usize, usize>,
     bytes: usize,
 }
@@ -32,7 +32,7 @@ impl Ledger {
         });
     }
 
-    /// Takes out a batch that was added.
+    /// Removes a batch that was added.
     pub(crate) fn remove(&mut self, rows: &RecordBatch) {
         each_buffer(rows.columns(), &mut |buffer, _| match self.uses.entry(address(buffer)) {
             Entry::Occupied(uses) if *uses.get() == 1 => {
@@ -48,7 +48,7 @@ impl Ledger {
     }
 }
 
-/// Returns the bytes that a batch keeps alive: each allocation that it uses counts once and whole.
+/// Returns the bytes that a batch retains. Each allocation that it uses counts once and in full.
 #[must_use]
 pub fn held_bytes(rows: &RecordBatch) -> usize {
     let mut ledger = Ledger::default();
@@ -56,15 +56,15 @@ pub fn held_bytes(rows: &RecordBatch) -> usize {
     ledger.bytes
 }
 
-/// Returns the bytes that a batch's own rows take, whatever they are a slice of: the measure for
-/// rows on their way, which come slice by slice.
+/// Returns the size of a batch's own rows, ignoring the rest of any buffers that they slice. This
+/// is the measure for rows in transit.
 #[must_use]
 pub fn row_bytes(rows: &RecordBatch) -> usize {
     rows.columns().iter().map(|column| array_bytes(column.as_ref())).sum()
 }
 
-/// Returns the bytes that nobody but these batches keeps alive: what an operator has as well is on
-/// its own books.
+/// Returns the bytes that only these batches retain. Buffers shared with an operator are already
+/// counted in its state.
 pub(crate) fn own_bytes<'a>(batches: impl IntoIterator<Item = &'a RecordBatch>) -> usize {
     let mut others: HashMap<usize, isize> = HashMap::new();
     let mut bytes = 0;
@@ -82,14 +82,14 @@ pub(crate) fn own_bytes<'a>(batches: impl IntoIterator<Item = &'a RecordBatch>) 
     bytes
 }
 
-/// Returns what an allocation of so many bytes takes: allocators hand out multiples of 16.
+/// Returns the actual size of an allocation: allocators round up to a multiple of 16.
 pub(crate) const fn allocated_bytes(bytes: usize) -> usize {
     bytes.next_multiple_of(16)
 }
 
-/// A vector of which what it reserves counts as held.
+/// Limits the spare capacity of a vector, which counts against the memory budget.
 pub(crate) trait Room {
-    /// Makes room to become so long. A large vector grows by a quarter at least and not to its double.
+    /// Reserves capacity for `len` elements. A large vector grows by a quarter instead of doubling.
     fn make_room(&mut self, len: usize);
 }
 
@@ -107,10 +107,10 @@ fn address(buffer: &Buffer) -> usize {
     buffer.data_ptr().addr().get()
 }
 
-/// Visits the buffers of columns, each with how many of the references to it are the column's alone.
+/// Visits each buffer of `columns`, with the number of its references that belong to the column.
 fn each_buffer(columns: &[ArrayRef], visit: &mut dyn FnMut(&Buffer, usize)) {
     for array in columns.iter().map(AsRef::as_ref) {
-        // Most columns have no need to be described first, for which all that they consist of is copied.
+        // Avoids `to_data`, which clones every part of the array, for the common types.
         downcast_primitive_array!(
             array => visit(array.values().inner(), 1),
             DataType::Utf8View => each_buffer_of_views(array.as_string_view(), visit),
@@ -124,7 +124,7 @@ fn each_buffer(columns: &[ArrayRef], visit: &mut dyn FnMut(&Buffer, usize)) {
     }
 }
 
-/// Arrays that were sliced or taken from each other have one list of buffers together.
+/// Arrays that were sliced or taken from each other share one list of buffers.
 fn each_buffer_of_views<T: ByteViewType>(
     array: &GenericByteViewArray<T>,
     visit: &mut dyn FnMut(&Buffer, usize),
@@ -136,7 +136,7 @@ fn each_buffer_of_views<T: ByteViewType>(
 }
 
 fn each_buffer_of_data(data: &ArrayData, visit: &mut dyn FnMut(&Buffer, usize)) {
-    // The array refers to each, and its description.
+    // Two references: the array's and that of its `ArrayData`.
     data.buffers().iter().chain(data.nulls().map(NullBuffer::buffer)).for_each(|it| visit(it, 2));
     data.child_data().iter().for_each(|child| each_buffer_of_data(child, visit));
 }

@@ -1,7 +1,7 @@
-//! Keeps string views from holding on to more than they show.
+//! Compacts string views so that they do not retain unused bytes.
 //!
-//! A Utf8View or BinaryView column points into buffers that it shares with the batch it was taken
-//! from. Held for long or sent away, a few rows would keep or carry all of them.
+//! A Utf8View or BinaryView column shares its buffers with the batch that it was taken from.
+//! Without compaction, a few stored or transmitted rows would retain or carry all those buffers.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use arrow::array::{
 use arrow::buffer::{Buffer, OffsetBuffer};
 use arrow::datatypes::{ByteViewType, DataType};
 
-/// Buffers may be this much larger than what is shown before they are copied, in bytes.
+/// Buffers of up to this many bytes are never compacted.
 const SLACK_BYTES: usize = 4096;
 
-/// Copies the strings of view columns, nested ones too, whose buffers are more than twice as
-/// large as what the rows show. Other columns are shared.
+/// Copies the strings of view columns, including nested ones, whose buffers are more than twice the
+/// size of the referenced bytes. Other columns are shared.
 #[must_use]
 pub fn compact(rows: &RecordBatch) -> RecordBatch {
     if !rows.columns().iter().any(|column| holds_views(column.data_type())) {
@@ -26,7 +26,8 @@ pub fn compact(rows: &RecordBatch) -> RecordBatch {
     RecordBatch::try_new(rows.schema(), columns).unwrap_or_else(|_| rows.clone())
 }
 
-/// Does so however small the buffers are, for one of many slices that are each kept and counted by themselves.
+/// Like [`compact`], but also for small buffers. For slices that are stored and counted
+/// individually.
 pub(crate) fn own(array: &ArrayRef) -> ArrayRef {
     compact_array(array, 0)
 }
@@ -52,7 +53,7 @@ fn compact_array(array: &ArrayRef, slack_bytes: usize) -> ArrayRef {
         }
         DataType::List(field) => {
             let list = array.as_list::<i32>();
-            // A slice of lists has the values of all of them.
+            // A slice of a list array still references the values of all lists.
             let (first, last) = (list.offsets()[0] as usize, list.offsets()[list.len()] as usize);
             let values = compact_array(&list.values().slice(first, last - first), slack_bytes);
             let offsets = OffsetBuffer::from_lengths(list.offsets().lengths());

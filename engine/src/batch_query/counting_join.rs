@@ -1,7 +1,8 @@
 //! NOT IN over nullable values, without comparing every pair of rows.
 //!
 //! DataFusion has a hash join for an uncorrelated NOT IN that is a conjunct of WHERE. Elsewhere the
-//! predicate becomes the filter of a join, which it evaluates for all pairs of rows with equal keys.
+//! predicate becomes the filter of a join, which it evaluates for all pairs of rows with equal
+//! keys.
 
 use std::fmt;
 use std::sync::Arc;
@@ -60,7 +61,8 @@ impl PhysicalOptimizerRule for CountMatches {
     }
 }
 
-/// A semi, anti or mark join that reads the right side first and looks left rows up in [`MatchCounts`].
+/// A semi, anti or mark join that reads the right side first and looks left rows up in
+/// [`MatchCounts`].
 #[derive(Debug, Clone)]
 struct CountingJoin {
     inputs: Vec<Arc<dyn ExecutionPlan>>,

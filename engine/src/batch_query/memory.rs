@@ -1,4 +1,4 @@
-//! The budget of a job, as DataFusion asks for memory.
+//! A DataFusion memory pool backed by the job's budget.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -10,12 +10,12 @@ use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use super::{table, window_memory};
 use crate::memory::MemoryBudget;
 
-/// Counts what DataFusion's operators hold in a budget.
+/// Charges the memory of DataFusion's operators to a budget.
 #[derive(Debug)]
 pub(super) struct BudgetPool {
     memory: Arc<MemoryBudget>,
     reserved_bytes: AtomicUsize,
-    /// The error with which memory was refused last.
+    /// The error of the last refused allocation.
     refusal: Mutex<Option<crate::Error>>,
 }
 
@@ -24,8 +24,7 @@ impl BudgetPool {
         Self { memory, reserved_bytes: AtomicUsize::new(0), refusal: Mutex::default() }
     }
 
-    /// Puts what was refused in the place of an error that only says that something was, as
-    /// operators do that would rather write to disk.
+    /// Replaces the generic error of an operator that tried to spill with the budget's own error.
     pub(super) fn explain(&self, error: DataFusionError) -> DataFusionError {
         if !matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) {
             return error;
@@ -37,11 +36,11 @@ impl BudgetPool {
     }
 
     fn refusal(&self) -> MutexGuard<'_, Option<crate::Error>> {
-        // It is whole at any time.
+        // A poisoned lock still has consistent data.
         self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Aggregates double their tables first and ask afterwards, so the room for that counts as held.
+    /// Aggregates double their tables before they ask for memory, so they are charged twice.
     fn resize(
         &self,
         reservation: &MemoryReservation,
@@ -67,20 +66,20 @@ impl MemoryPool for BudgetPool {
 
     fn grow(&self, reservation: &MemoryReservation, additional: usize) {
         self.reserved_bytes.fetch_add(additional, Relaxed);
-        // Whoever takes without asking is found out by the next who asks.
+        // This call cannot fail; the next `try_grow` reports any excess.
         let _ = self.resize(reservation, reservation.size(), reservation.size() + additional);
     }
 
     fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
         self.reserved_bytes.fetch_sub(shrink, Relaxed);
-        // What becomes less is never refused.
+        // Shrinking never fails.
         let _ = self.resize(reservation, shrink, 0);
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
         let (before, now) = (reservation.size(), reservation.size() + additional);
         if let Err(error) = self.resize(reservation, before, now) {
-            // It is counted although it is refused.
+            // The budget records a change even when it refuses it.
             let _ = self.resize(reservation, now, before);
             *self.refusal() = Some(error.clone());
             return Err(DataFusionError::External(Box::new(error)));
@@ -94,7 +93,7 @@ impl MemoryPool for BudgetPool {
     }
 }
 
-/// Returns what a user calls the operator that DataFusion names so.
+/// Maps the name of a DataFusion memory consumer to the name in messages.
 fn operator_name(consumer: &str) -> &'static str {
     const NAMES: &[(&str, &str)] = &[
         ("Aggregate", "Aggregate"),

@@ -1,8 +1,8 @@
-//! Queries over tables that end, which DataFusion's batch engine answers once all rows are there.
+//! Runs queries over bounded tables with DataFusion's batch engine.
 //!
-//! Such a query keeps no state over a checkpoint: where it fails, it starts anew. What its
-//! operators hold is counted in the budget of the job, and nothing is written to disk. Each query
-//! runs on its own threads, and is cancelled when its future or its stream is dropped.
+//! A batch query has no checkpointed state: after a failure it restarts from the beginning. Its
+//! memory counts against the job's budget, and it never spills to disk. Each query runs on its own
+//! threads, and is cancelled when its future or stream is dropped.
 
 mod cancel;
 mod counting_join;
@@ -58,19 +58,19 @@ use crate::memory::MemoryBudget;
 
 type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
-/// What a scan of a [`BatchQuery`] reads. It goes where the plan goes; a [`BatchTable`] takes its
-/// place where the query runs.
+/// The serializable placeholder for a table in the plan of a [`BatchQuery`]. A [`BatchTable`]
+/// replaces it when the query runs.
 #[derive(Debug)]
 pub struct QueryTable(SourceSpec);
 
 impl QueryTable {
-    /// Makes what a scan reads.
+    /// Creates the table source for a scan of `spec`.
     #[must_use]
     pub fn source(spec: SourceSpec) -> Arc<dyn TableSource> {
         provider_as_source(Arc::new(Self::new(spec)))
     }
 
-    /// Makes the table of a source.
+    /// Creates the placeholder for a source.
     #[must_use]
     pub fn new(spec: SourceSpec) -> Self {
         Self(spec)
@@ -121,11 +121,11 @@ pub fn reads_table(query: &BatchQuery, name: &str) -> bool {
     matches!(found, Ok(TreeNodeRecursion::Stop))
 }
 
-/// Runs a query. Malformed rows that are left out are added to `skipped_rows`; what operators hold
-/// is counted in `memory`.
+/// Runs a query. Skipped malformed rows are added to `skipped_rows`, and its memory counts against
+/// `memory`.
 ///
 /// # Errors
-/// What DataFusion or a connector fails with.
+/// Errors of DataFusion or a connector.
 pub async fn run(
     query: &BatchQuery,
     connectors: &ConnectorContext,
@@ -140,7 +140,7 @@ pub async fn run(
     Ok(threads.drive(rows))
 }
 
-/// Runs a query to its end, and returns its operators with their rows and times, one a line.
+/// Runs a query to completion, and returns one line per operator with its row count and time.
 ///
 /// # Errors
 /// As [`run`].
@@ -191,10 +191,11 @@ async fn start(
     let mut config = SessionConfig::new()
         .with_target_partitions(query.parallelism)
         .with_round_robin_repartition(!in_order);
-    // Whether a CASE may be null is found out twice, and not with the same care.
+    // DataFusion derives the nullability of a `CASE` twice, with different results.
     config.options_mut().execution.skip_physical_aggregate_schema_check = true;
-    // Pushdowns find columns by their names, which both sides of a join may have; what can be moved towards the
-    // tables has been while the query was planned. Statistics take a constant NULL for one distinct value.
+    // The pushdown rules find columns by name, which is ambiguous across a join, and the logical
+    // plan has had its pushdowns already. The statistics rule counts a constant NULL as one
+    // distinct value.
     let is_right = |rule: &PhysicalRule| {
         !rule.name().starts_with("FilterPushdown")
             && !["ProjectionPushdown", "aggregate_statistics"].contains(&rule.name())
@@ -206,7 +207,7 @@ async fn start(
         .with_physical_optimizer_rules(rules)
         .with_runtime_env(runtime.build_arc()?)
         .build();
-    // This notes when the query starts, too.
+    // This also records the query's start time.
     let state = SessionContext::new_with_state(state).state();
     let plan = physical_plan(&plan, &state).await?;
     let plan = named::named(window_memory::counted(plan)?, &cancelled)?;
@@ -221,11 +222,11 @@ async fn start(
     Ok((plan, Box::pin(RecordBatchStreamAdapter::new(schema, rows))))
 }
 
-/// Plans how a query runs.
+/// Creates the physical plan.
 ///
-/// DataFusion may find that rows are in order, and then change what that comes from: it lets the sides of
-/// a join change places, or sorts below a UNION. It refuses its own plan then, which is made again
-/// without such changes.
+/// DataFusion may rely on an ordering and then destroy it by swapping the sides of a join or
+/// sorting below a `UNION`. It then rejects its own plan, which is created again without those
+/// optimisations.
 async fn physical_plan(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
     let planned = state.query_planner().create_physical_plan(plan, state).await;
     match planned {
@@ -239,8 +240,7 @@ async fn physical_plan(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<d
     state.query_planner().create_physical_plan(plan, &state).await
 }
 
-/// Puts the time at which this is computed in the place of functions of the current time: it is one for all
-/// rows.
+/// Replaces current-time functions with literals, so that all rows see the same time.
 fn at_one_time(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut known: BTreeMap<String, ScalarValue> = BTreeMap::new();
     let mut at_one_time = |expr: Expr| {
@@ -278,7 +278,7 @@ fn value_now(function: &ScalarUDF) -> Result<ScalarValue> {
     ScalarValue::try_from_array(&value.to_array(1)?, 0)
 }
 
-/// Puts tables that can be read in place of what scans carry.
+/// Replaces each [`QueryTable`] with a readable [`BatchTable`].
 fn with_tables(
     plan: LogicalPlan,
     in_order: bool,

@@ -1,4 +1,4 @@
-//! Expressions of DataFusion's nodes that say what they are when they fail, as those of streams do.
+//! Wraps the expressions of a physical plan so that their errors name them, as in streaming mode.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -25,13 +25,14 @@ use tokio_util::sync::CancellationToken;
 use super::cancel::{checked_join, checked_rows};
 use crate::Error;
 
-/// What is known of a plan's orders has decided how it computes, and must not be found out anew.
+/// The plan's orderings have determined its operators, so they must not be recomputed.
 const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
 
-/// Names what projections, filters and aggregations compute, and adds cancellation checks to every node.
+/// Wraps the expressions of projections, filters and aggregations, and adds cancellation checks to
+/// every node.
 ///
 /// # Errors
-/// What DataFusion says of the changed plan.
+/// Fails if DataFusion rejects the changed plan.
 pub(super) fn named(
     mut plan: Arc<dyn ExecutionPlan>,
     cancelled: &CancellationToken,
@@ -66,8 +67,8 @@ pub(super) fn unwrapped(node: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan
     node.downcast_ref::<AsKnown>().map_or(node, |wrapper| &wrapper.plan)
 }
 
-/// A node of which is known what follows from its expressions, though these do not show it any more: that
-/// a column has one value, or that rows are in an order.
+/// A node that keeps its original properties, such as orderings and constant columns, which
+/// DataFusion cannot derive from the wrapped expressions.
 #[derive(Debug)]
 struct AsKnown {
     plan: Arc<dyn ExecutionPlan>,
@@ -130,7 +131,7 @@ impl ExecutionPlan for AsKnown {
     }
 }
 
-/// Names the arguments of a call. One that was turned around would forget that it was.
+/// Wraps the arguments of a call. A reversed call is left alone, because it would lose that flag.
 fn call(call: &Arc<AggregateFunctionExpr>) -> Arc<AggregateFunctionExpr> {
     let all = call.all_expressions();
     let args = all.args.iter().map(expression).collect();
@@ -148,7 +149,7 @@ fn expression(expr: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalExpr> {
     Arc::new(Named(Arc::clone(expr)))
 }
 
-/// An expression whose failures name it.
+/// An expression whose errors include its SQL text.
 #[derive(Debug, Eq)]
 struct Named(Arc<dyn PhysicalExpr>);
 

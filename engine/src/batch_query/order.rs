@@ -1,12 +1,12 @@
-//! Whether it shows in which order a query is given the rows of its tables.
+//! Whether the order in which a batch query reads its tables is observable.
 
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use crate::graph::goes_by_order;
 
-/// Tells whether somebody sees the order of a table's rows: whoever gets the answer, a LIMIT, a window
-/// or an aggregate function. `shown` says it of the rows of `plan` itself.
+/// Returns whether the row order of any table is observable by the client, a `LIMIT`, a window
+/// function or an aggregate function. `shown` says whether that of `plan`'s output is.
 pub(super) fn shows_order(plan: &LogicalPlan, shown: bool) -> bool {
     let shown = match plan {
         LogicalPlan::TableScan(scan) => return shown || scan.fetch.is_some(),

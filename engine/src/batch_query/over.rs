@@ -1,4 +1,4 @@
-//! Calls OVER rows, in the form in which DataFusion computes them right.
+//! Rewrites `OVER` calls into a form that DataFusion computes correctly.
 
 use std::sync::Arc;
 
@@ -14,10 +14,11 @@ use datafusion::logical_expr::{
 
 use crate::function::Reframed;
 
-/// Makes columns of their keys, and lets calls find their frames themselves where [they have to](Reframed).
+/// Turns computed partition and sort keys into columns, and makes calls compute their own frames
+/// [if necessary](Reframed).
 ///
-/// Rows that are sorted by `ABS(CASE …)` are not known to be, as the range of the argument is not: DataFusion would
-/// refuse its own plan.
+/// DataFusion does not recognise that rows sorted by `ABS(CASE …)` are sorted, because it does not
+/// know the range of the argument, and it would reject its own plan.
 pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
     let changed = plan.transform_up_with_subqueries(|node| match &node {
         LogicalPlan::Window(window) => of_node(window).map(Transformed::yes),

@@ -1,4 +1,4 @@
-//! What the partitions of a table read: whoever is free takes the next part.
+//! The work queue of a table scan: any free partition takes the next split or piece.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::connector::{Divisible, PieceSize, Pieces, SourceRef, Split, SplitRead
 /// A table's splits, each whole or in pieces.
 pub(super) struct Queue {
     source: SourceRef,
-    /// What cuts splits into pieces, and how large these are.
+    /// The source that cuts splits into pieces, and their size.
     divisible: Option<(Arc<dyn Divisible>, PieceSize)>,
     rest: Mutex<Rest>,
 }
@@ -22,8 +22,8 @@ struct Rest {
 }
 
 impl Queue {
-    /// Starts with all splits, for so many readers. Where the order of rows shows, a split is read by
-    /// one of them, and a single reader takes files in the order in which they were committed.
+    /// Creates the queue for `readers` readers. With `in_order`, each split has one reader, and a
+    /// single reader takes files in commit order.
     pub(super) fn new(
         source: &SourceRef,
         mut splits: Vec<Split>,
@@ -43,12 +43,12 @@ impl Queue {
         }
     }
 
-    /// Tells whether there may be more parts than splits.
+    /// Returns whether there may be more parts than splits.
     pub(super) fn has_pieces(&self) -> bool {
         self.divisible.is_some()
     }
 
-    /// Returns what reads the next part, or `None` where all have been taken.
+    /// Returns a reader for the next part, or `None` if all have been taken.
     pub(super) async fn next(&self) -> Result<Option<Box<dyn SplitReader>>> {
         let mut rest = self.rest.lock().await;
         loop {

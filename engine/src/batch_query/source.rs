@@ -15,11 +15,11 @@ use crate::graph::{BatchQuery, SourceSpec};
 use crate::memory::MemoryBudget;
 use crate::{Error, Result};
 
-/// Where the only split of a query is read from, and where it is once it was begun.
+/// The position of a query's only split before and after its first row.
 const START: &str = "\"start\"";
 const BEGUN: &str = "\"begun\"";
 
-/// Makes what a stage reads: a table, or the rows of a query, whose memory is counted in `memory`.
+/// Creates the source of a stage: a connector, or a batch query that is charged to `memory`.
 ///
 /// # Errors
 /// As [`connector::source`].
@@ -37,7 +37,7 @@ pub fn source_of(
     }))
 }
 
-/// The rows of a query, in one split, since they may be in an order.
+/// The result of a query, as a single split because it may be ordered.
 #[derive(Debug)]
 struct QuerySource {
     query: Arc<BatchQuery>,
@@ -86,7 +86,7 @@ impl SplitReader for QueryReader {
                 Some(rows) if rows.num_rows() == 0 => {}
                 Some(rows) => {
                     self.is_begun = true;
-                    // DataFusion's columns may say otherwise whether they have nulls.
+                    // DataFusion's schema may differ in nullability.
                     let rows =
                         RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec());
                     return rows.map(Read::Rows).map_err(|error| Error::of_query(error.into()));
@@ -105,7 +105,7 @@ impl SplitReader for QueryReader {
     }
 
     fn memory_bytes(&self) -> usize {
-        // What its operators hold is counted as they ask for it.
+        // Its operators are charged through the memory pool.
         0
     }
 }

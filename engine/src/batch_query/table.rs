@@ -27,7 +27,7 @@ use crate::operator::{self, Operator, OperatorContext, Output};
 use crate::time::ClockRef;
 use crate::{Error, Result};
 
-/// The name by which memory is asked for.
+/// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Table";
 
 /// Reads a bounded source as a table: every split once, without watermarks.
@@ -38,15 +38,15 @@ pub struct BatchTable {
     spec: SourceSpec,
     context: ConnectorContext,
     skipped_rows: Arc<AtomicU64>,
-    /// Whether it shows in which order the rows of a split come.
+    /// Whether the order of a split's rows is observable.
     in_order: bool,
 }
 
 impl BatchTable {
-    /// Makes the table of a source. Malformed rows that it leaves out are added to `skipped_rows`.
+    /// Creates the table for a source. Skipped malformed rows are added to `skipped_rows`.
     ///
     /// # Errors
-    /// `Invalid` where the source does not end or cannot be made.
+    /// `Invalid` if the source is unbounded or cannot be created.
     pub fn new(
         spec: SourceSpec,
         context: ConnectorContext,
@@ -58,15 +58,16 @@ impl BatchTable {
         Ok(Self { spec, context, skipped_rows, in_order: false })
     }
 
-    /// Has each split read by one reader, since it shows in which order rows come.
+    /// Reads each split with a single reader, to preserve the order of its rows.
     pub(super) fn in_order(self) -> Self {
         Self { in_order: true, ..self }
     }
 
-    /// Makes a source of the wanted columns, and says which of its columns to keep then.
+    /// Creates the source with projection pushdown if possible. Otherwise also returns the
+    /// projection to apply afterwards.
     fn narrowed(&self, projection: Option<&Vec<usize>>) -> Result<(SourceRef, Option<Vec<usize>>)> {
         match projection {
-            // What prepares the rows may need columns that the query does not.
+            // The preparing operators may need columns that the query does not.
             Some(columns) if self.spec.prepare.is_empty() => {
                 let schema = self.spec.schema.project(columns);
                 let schema = schema.map_err(|error| Error::compute("narrow a table", error))?;
@@ -130,11 +131,11 @@ fn external(error: Error) -> DataFusionError {
 
 /// One of the readers of a table.
 struct Partition {
-    /// That of the task: DataFusion reads in tasks of its own.
+    /// The tracing span of the task, since DataFusion reads in tasks of its own.
     span: Span,
     clock: ClockRef,
     queue: Arc<Queue>,
-    /// Whether somebody reads it, or has.
+    /// Whether it has been executed.
     is_read: AtomicBool,
     schema: SchemaRef,
     prepare: Vec<OperatorNode>,
@@ -178,10 +179,10 @@ impl PartitionStream for Partition {
 struct Reading {
     clock: ClockRef,
     queue: Arc<Queue>,
-    /// Whether somebody has read the partition before, and taken what there was.
+    /// Whether the partition was executed before, which consumed the queue.
     is_again: bool,
     reader: Option<Box<dyn SplitReader>>,
-    /// What the reader holds.
+    /// The reader's memory.
     memory: MemoryReservation,
     chain: Option<Vec<Box<dyn Operator>>>,
     prepare: Vec<OperatorNode>,
@@ -197,8 +198,8 @@ impl Reading {
                     return Err(Error::Internal("a table is read twice by one plan".to_owned()));
                 }
                 self.reader = self.queue.next().await?;
-                // Whoever waits for its turn has been woken on this thread, and no other would take it
-                // over while this task goes on.
+                // The next waiter for the queue was woken on this thread, and no other thread can
+                // steal it until this task yields.
                 tokio::task::yield_now().await;
                 if self.reader.is_none() {
                     return Ok(None);

@@ -22,8 +22,8 @@ use crate::Error;
 use crate::cancellation::own_thread;
 use crate::graph::BatchQuery;
 
-/// The stack of a thread, since plans are walked recursively. Only its used part takes memory, but all
-/// of it counts towards `ulimit -d`, so small plans get a smaller one.
+/// The stack of a thread, since plans are walked recursively. Only its used part takes memory, but
+/// all of it counts towards `ulimit -d`, so small plans get a smaller one.
 const STACK_BYTES: usize = 64 << 20;
 const SMALL_STACK_BYTES: usize = 16 << 20;
 /// The most expression nodes of a small plan. An operator counts as [`OPERATOR_WEIGHT`] of them.

@@ -1,5 +1,5 @@
-//! What OVER holds. DataFusion's operators of windows do not ask for memory, so nodes of ours do:
-//! one below counts the rows that go in, one above those that come out again.
+//! Memory accounting for `OVER`. DataFusion's window operators do not reserve memory, so one node
+//! below each counts the rows that enter it, and one above counts those that leave.
 
 use std::fmt;
 use std::pin::Pin;
@@ -22,20 +22,20 @@ use futures::{Stream, StreamExt};
 
 use crate::batch::size::row_bytes;
 
-/// The name by which memory is asked for.
+/// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Window";
-/// Rows are held as they came and once more, put together by partition.
+/// A window operator holds the rows twice: as they arrived, and concatenated by partition.
 const COPIES: usize = 2;
-/// What a result takes, in its column and in the one that it is put together from, in bytes.
+/// The size of one result, in its column and in the one that it is concatenated from.
 const RESULT_BYTES: usize = 2 * size_of::<u64>();
 
 const RECOMPUTE: ReplaceChildrenOptions =
     ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
 
-/// Puts nodes around each window of a plan that count what it holds.
+/// Surrounds each window operator of a plan with accounting nodes.
 ///
 /// # Errors
-/// What DataFusion says of the changed plan.
+/// Fails if DataFusion rejects the changed plan.
 pub(super) fn counted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let counted = plan.transform_up(|node| {
         let (results, keeps_all) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
@@ -56,7 +56,7 @@ pub(super) fn counted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionP
     Ok(counted.data)
 }
 
-/// What both nodes of a window know.
+/// The state shared by the two accounting nodes of a window operator.
 #[derive(Debug)]
 struct Shared {
     /// How many results each row gets.
@@ -67,7 +67,7 @@ struct Shared {
     books: Vec<Mutex<Books>>,
 }
 
-/// The rows that a window holds, as far as is known from outside.
+/// The rows inside a window operator, as estimated from outside.
 #[derive(Debug, Default)]
 struct Books {
     rows: usize,
@@ -77,7 +77,7 @@ struct Books {
 
 impl Shared {
     fn books(&self, partition: usize) -> MutexGuard<'_, Books> {
-        // They are whole between any two statements.
+        // A poisoned lock still has consistent data.
         self.books[partition].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,24 +97,24 @@ impl Shared {
         }
         let mut books = self.books(partition);
         let left = books.rows.saturating_sub(rows);
-        // An estimate, as if all rows were alike.
+        // An estimate that assumes rows of equal size.
         books.bytes = (books.bytes / books.rows.max(1)) * left;
         books.rows = left;
         if let Some(reservation) = &books.reservation {
-            // It becomes less.
+            // The reservation only shrinks here.
             reservation.resize(books.bytes);
         }
     }
 }
 
-/// Where a node stands.
+/// The position of an accounting node relative to the window operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Side {
     Below,
     Above,
 }
 
-/// Hands on the rows of its input and counts them.
+/// Forwards the rows of its input and counts them.
 #[derive(Debug)]
 struct Counting {
     input: Arc<dyn ExecutionPlan>,
@@ -218,7 +218,8 @@ impl RecordBatchStream for CountingStream {
 
 impl Drop for CountingStream {
     fn drop(&mut self) {
-        // The window drops its input as soon as that has ended, and goes itself with the one above.
+        // The window operator drops its input as soon as that ends, but lives as long as the node
+        // above.
         if self.side == Side::Above {
             *self.shared.books(self.partition) = Books::default();
         }

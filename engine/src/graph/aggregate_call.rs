@@ -15,10 +15,10 @@ use super::identity::canonical;
 use crate::function::{WIDE_SUM, aggregate_name};
 use crate::wording::expression_sql;
 
-/// One aggregate of a grouped operator.
+/// A call of an aggregate function.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AggregateCall {
-    /// The function: any DataFusion aggregate, user-defined ones too.
+    /// Any DataFusion aggregate function, including user-defined ones.
     pub function: Arc<AggregateUDF>,
     /// Its arguments.
     pub args: Vec<PhysicalExprRef>,
@@ -63,7 +63,8 @@ impl AggregateCall {
             let SortOptions { descending, nulls_first } = sort.options;
             format!("{} {descending} {nulls_first}", canonical::expression(&sort.expr, inputs))
         }));
-        // The result's type matters, its name does not. A wide sum under HAVING has the state of a plain one.
+        // The result's type matters, its name does not. A wide sum under HAVING has the state of a
+        // plain one.
         let (function, result) = match self.function.name() {
             WIDE_SUM => ("sum", &DataType::Int64),
             function => (function, self.output.data_type()),
@@ -88,7 +89,8 @@ pub(super) fn calls_signature(calls: &[AggregateCall], inputs: &[SchemaRef]) -> 
     terse(calls.iter().map(|call| call.signature(inputs)))
 }
 
-/// Returns an aggregate's argument without the guard by which FILTER keeps it from being evaluated.
+/// Returns an aggregate's argument without the `CASE` that guards it for rows that `FILTER`
+/// rejects.
 fn unguarded<'a>(
     argument: &'a PhysicalExprRef,
     filter: Option<&PhysicalExprRef>,

@@ -1,8 +1,8 @@
-//! Which changes go into an operator, and when they come out.
+//! The changelog mode of an operator's input, and the emit mode of its output.
 
 use super::fields::variants;
 
-/// Whether a stream only inserts or also takes rows back.
+/// Whether a stream can contain retractions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangelogMode {
     /// Only insertions: batches carry no weights.
@@ -29,15 +29,15 @@ impl ChangelogMode {
     }
 }
 
-/// When an aggregation without windows emits its results.
+/// When an operator without windows emits its results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Emit {
-    /// As they change: the row before is taken back.
+    /// On every change, retracting the previous result.
     Changes,
-    /// Once, when the input has ended, so that nothing is taken back.
+    /// Once, at the end of bounded input, without retractions.
     Final,
-    /// Each key once, with its first row and at once: nothing is gathered and nothing is ever
-    /// taken back. Only for append-only input with keys and without aggregates (DISTINCT).
+    /// Immediately at the first row of each key, without buffering or retractions. Only for
+    /// `DISTINCT`: append-only input with keys and no aggregates.
     First,
 }
 

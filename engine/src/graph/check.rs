@@ -1,4 +1,4 @@
-//! What a graph must satisfy before anything indexes into it.
+//! Validates a job graph before any code indexes into it.
 
 use arrow::datatypes::Schema;
 
@@ -6,10 +6,10 @@ use super::{Edge, JobGraph, Needs, OperatorNode, Partitioning, SinkTarget, Stage
 use crate::{Error, Result};
 
 impl JobGraph {
-    /// Checks a graph that has come from elsewhere.
+    /// Validates a graph, for example one received over the network.
     ///
     /// # Errors
-    /// `Invalid` with what does not hold.
+    /// `Invalid` with the violated constraint.
     pub fn check(&self) -> Result<()> {
         ensure(!self.stages.is_empty(), || "no stages".into())?;
         ensure(self.settings.key_groups > 0, || "no key groups".into())?;
@@ -107,7 +107,7 @@ fn check_operator(node: &OperatorNode) -> Result<()> {
     node.spec.check(node)
 }
 
-/// Checks that an operator's output has so many more columns than its input.
+/// Checks that an operator's output has `added` more columns than its input.
 pub(super) fn check_appended(node: &OperatorNode, added: usize) -> Result<()> {
     let (found, columns) = (node.output.fields().len(), node.inputs[0].fields().len() + added);
     ensure(found == columns, || format!("{found} columns in place of {columns}"))

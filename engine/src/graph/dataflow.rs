@@ -1,6 +1,7 @@
-//! A job graph as one DAG of sources, operators and sinks, the same at every parallelism.
+//! A job graph as one DAG of sources, operators and sinks, independent of parallelism.
 //!
-//! Stage boundaries are dropped, and the two halves of a split window aggregate are one operator again.
+//! Stage boundaries are dropped, and the two phases of a window aggregate become one operator
+//! again.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -11,13 +12,13 @@ use crate::OperatorId;
 /// A source, an operator or a sink, with its inputs.
 #[derive(Debug, Clone)]
 pub struct Node<'a> {
-    /// What the node does.
+    /// The source, operator or sink.
     pub kind: NodeKind<'a>,
     /// For each input port, the indices of the nodes that feed it. Several are a UNION ALL.
     pub ports: Vec<Vec<usize>>,
 }
 
-/// What a [`Node`] does.
+/// The kind of a [`Node`].
 #[derive(Debug, Clone)]
 pub enum NodeKind<'a> {
     /// Reads a table.
@@ -39,7 +40,7 @@ impl Node<'_> {
         }
     }
 
-    /// Tells whether checkpoints hold something under the node's id: state, splits or committables.
+    /// Returns whether checkpoints store state, splits or committables under the node's id.
     #[must_use]
     pub fn is_checkpointed(&self) -> bool {
         !matches!(&self.kind, NodeKind::Operator(it) if it.spec.facts().state.is_none())

@@ -1,11 +1,11 @@
-//! Lists of columns and expressions, as text.
+//! Formats lists of columns and expressions for EXPLAIN and for signatures.
 
 use arrow::datatypes::Schema;
 use datafusion::physical_expr::PhysicalExprRef;
 
 use crate::wording::expression_sql;
 
-/// Joins items for people.
+/// Joins items for display.
 pub(super) fn list(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
 }

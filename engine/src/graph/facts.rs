@@ -1,46 +1,46 @@
-//! What holds of an operator, said once for the planner, the master and the tasks.
+//! The static properties of an operator, shared by the planner, the master and the tasks.
 
 use datafusion::common::JoinType;
 
 use super::order::is_by_order;
 use super::{AggregateCall, Stage, WindowSpec};
 
-/// What others need to know of an operator, whichever it is.
+/// The properties that every kind of operator declares.
 #[derive(Debug, Clone)]
 pub struct Facts {
-    /// Its name, the same in EXPLAIN, metrics and logs.
+    /// The operator's name in EXPLAIN, metrics and logs.
     pub name: &'static str,
-    /// Which rows have to come to the same subtask.
+    /// How its input must be distributed among subtasks.
     pub needs: Needs,
-    /// Where the columns of its first input come out.
+    /// Which output columns are copies of columns of its first input.
     pub origins: Origins,
-    /// What it keeps over a checkpoint, in EXPLAIN's words.
+    /// EXPLAIN's description of its checkpointed state; `None` if it has none.
     pub state: Option<&'static str>,
-    /// Whether its rows depend on the order of its input; `None` where it hands that order on.
+    /// Whether its output depends on the order of its input; `None` if it preserves that order.
     pub shows_order: Option<bool>,
-    /// Whether the watermark of its output follows from the clock, and not from the input's.
+    /// Whether its output watermark derives from processing time instead of the input watermark.
     pub follows_clock: bool,
 }
 
-/// Which rows an operator needs together.
+/// How an operator's input must be distributed among subtasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Needs {
-    /// Any row may be anywhere.
+    /// Any distribution.
     Nothing,
-    /// Those that are equal in these columns; without any, all.
+    /// Hash-partitioned by these columns. If there are none, a single subtask gets all rows.
     Keys(Vec<usize>),
-    /// Those of two inputs that are equal in these pairs of columns.
+    /// Both inputs co-partitioned by these pairs of (left, right) columns.
     Partners(Vec<(usize, usize)>),
-    /// All rows of its second input, wherever one of the first is.
+    /// The second input broadcast to every subtask.
     WholeTable,
 }
 
-/// Which columns of an operator's output are those of its first input.
+/// Maps the output columns of an operator to the columns of its first input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origins {
-    /// All stay where they are, apart from these.
+    /// Every input column keeps its position and values, except these.
     InPlaceBut(Vec<usize>),
-    /// For each of the first columns, which one it was.
+    /// For each leading output column, the input column that it copies, if any.
     Moved(Vec<Option<usize>>),
 }
 
@@ -95,7 +95,7 @@ impl Facts {
 }
 
 impl Stage {
-    /// Names its source, its operators and its sink, in the order in which rows pass them.
+    /// Returns the names of the source, operators and sink, in data-flow order.
     pub fn operator_names(&self) -> impl Iterator<Item = &'static str> {
         let chain = self.chain.iter().map(|operator| operator.spec.facts().name);
         self.source.iter().map(|_| "Source").chain(chain).chain(self.sink.iter().map(|_| "Sink"))

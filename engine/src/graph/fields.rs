@@ -1,7 +1,8 @@
-//! What an operator does as a list of values, for whoever ships it without knowing any operator.
+//! Serializes operator specs as flat lists of values, so that the graph codec needs no knowledge of
+//! individual operators.
 //!
-//! A type names its fields once, by [`fields!`] or [`variants!`]; leaving one out does not compile. The names travel too,
-//! so what another program has laid out otherwise is refused.
+//! A type lists its fields once with [`fields!`] or [`variants!`]; omitting one does not compile.
+//! Field names are serialized too, so a spec from a build with another layout is rejected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,27 +15,27 @@ use datafusion::physical_expr::expressions::{Literal, lit};
 
 use crate::{Error, Result};
 
-/// A part of what an operator does.
+/// One element of a serialized [`OperatorSpec`](super::OperatorSpec).
 #[derive(Debug, Clone)]
 pub enum Value {
-    /// That of an operator, a field or a variant.
+    /// The name of an operator, field or variant.
     Name(String),
-    /// An index, a length, a truth value or any other integer.
+    /// An index, a length, a boolean or any other integer.
     Number(i64),
-    /// An expression over the last [`Value::Columns`] before it, else over the inputs side by side.
+    /// An expression over the preceding [`Value::Columns`], or else over the concatenated inputs.
     Expression(PhysicalExprRef),
-    /// The columns of rows.
+    /// A schema.
     Columns(SchemaRef),
     /// Name and type of a result.
     Output(FieldRef),
     /// An aggregate or window function.
     Function(WindowFunctionDefinition),
-    /// The frame of a call OVER rows.
+    /// The frame of an `OVER` call.
     Frame(WindowFrame),
 }
 
 impl super::OperatorSpec {
-    /// Returns the values that it consists of.
+    /// Serializes the spec.
     #[must_use]
     pub fn to_values(&self) -> Vec<Value> {
         let mut values = Vec::new();
@@ -42,10 +43,10 @@ impl super::OperatorSpec {
         values
     }
 
-    /// Is the inverse of [`to_values`](Self::to_values).
+    /// The inverse of [`to_values`](Self::to_values).
     ///
     /// # Errors
-    /// `Invalid` where they are those of no operator.
+    /// `Invalid` if the values do not describe an operator.
     pub fn from_values(values: &[Value]) -> Result<Self> {
         let mut reader = values.iter();
         let spec = Self::read(&mut reader)?;
@@ -55,7 +56,7 @@ impl super::OperatorSpec {
 
 pub(super) type Reader<'a> = std::slice::Iter<'a, Value>;
 
-/// Something that consists of values.
+/// A type that is serialized as a sequence of [`Value`]s.
 pub(super) trait Fields: Sized {
     fn write(&self, values: &mut Vec<Value>);
 
@@ -78,7 +79,7 @@ pub(super) fn unknown(found: impl std::fmt::Debug) -> Error {
     Error::Invalid(format!("job graph: {found:?} is out of place in an operator"))
 }
 
-/// Names the fields of a struct.
+/// Implements [`Fields`] for a struct.
 macro_rules! fields {
     ($type:ident { $($field:ident),* }) => {
         const _: () = {
@@ -96,7 +97,7 @@ macro_rules! fields {
     };
 }
 
-/// Names the variants of an enum, and their fields.
+/// Implements [`Fields`] for an enum.
 macro_rules! variants {
     ($type:ident { $($variant:ident $({ $($field:ident),* })?),* $(,)? }) => {
         const _: () = {
@@ -126,7 +127,7 @@ macro_rules! variants {
 
 pub(super) use {fields, variants};
 
-/// Says which value a type is, and how it becomes that and back where it is another type.
+/// Implements [`Fields`] for a type that is a single [`Value`], with optional conversions.
 macro_rules! value {
     ($type:ty: $variant:ident) => {
         value!($type: $variant, Self::clone, Some);

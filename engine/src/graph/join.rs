@@ -1,4 +1,4 @@
-//! What all joins have.
+//! The join predicate, shared by the specs of all joins.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
@@ -25,7 +25,7 @@ variants!(JoinType {
     RightMark
 });
 
-/// Which rows are partners.
+/// Equi-join keys and a residual predicate.
 pub(super) struct Condition<'a> {
     pub(super) on: &'a [(usize, usize)],
     pub(super) filter: Option<&'a PhysicalExprRef>,

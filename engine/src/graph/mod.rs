@@ -1,8 +1,8 @@
-//! What is to be run: stages of operators joined by edges.
+//! The job graph: stages of operators, connected by edges.
 //!
-//! The planner builds a [`JobGraph`], the cluster ships it and the task runtime runs it. Nothing
-//! in it depends on a process: expressions are DataFusion physical expressions over the columns
-//! of their operator's input, connectors are named with their options.
+//! The planner builds a [`JobGraph`], the cluster sends it to workers, and [tasks](crate::task) run
+//! it. It is independent of any process: expressions are DataFusion physical expressions over their
+//! operator's input, and connectors are given by name and options.
 
 mod aggregate_call;
 mod changelog;
@@ -53,36 +53,36 @@ pub struct JobGraph {
     pub stages: Vec<Stage>,
     /// The edges between them.
     pub edges: Vec<Edge>,
-    /// How the job is run.
+    /// The runtime settings.
     pub settings: JobSettings,
 }
 
-/// How a job is run, from the session's settings. Each field names its setting.
+/// The runtime settings of a job, taken from its session. Each field names its setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobSettings {
-    /// `execution.checkpointing.interval`: time between two checkpoints; `None` takes none but
-    /// the final one. Shorter means less to redo after a failure and more files.
+    /// `execution.checkpointing.interval`: the time between checkpoints; `None` takes only the
+    /// final one. A shorter interval means less replay after a failure, and more files.
     pub checkpoint_interval: Option<Duration>,
-    /// `table.exec.source.idle-timeout`: after this long without rows a split no longer holds
-    /// the watermark back; `None` never.
+    /// `table.exec.source.idle-timeout`: how long a split can be without rows before it stops
+    /// holding back the watermark; `None` disables idleness.
     pub idle_timeout: Option<Duration>,
-    /// `table.exec.source.stays-open`: how long sources stay open after their last row, so that
-    /// people and tests see what comes before the end; `None` not at all. Tables of a LookupJoin,
-    /// which are read to their end first, end at once.
+    /// `table.exec.source.stays-open`: how long bounded sources stay open after their last row, so
+    /// that users and tests can see the output before the end of input. It does not apply to the
+    /// table of a `LookupJoin`, which must be read completely first.
     pub stays_open: Option<Duration>,
-    /// `execution.buffer-timeout`: how long rows may wait for their batch to fill before they
-    /// are sent on. Shorter means less latency and smaller batches.
+    /// `execution.buffer-timeout`: how long rows may wait for their batch to fill. A shorter
+    /// timeout means lower latency and smaller batches.
     pub buffer_timeout: Duration,
     /// `state.memory-budget`: bytes of state that one worker may hold for the job.
     pub memory_budget_bytes: usize,
-    /// `table.exec.state.ttl`: state unused for this long may be dropped; `None` never.
+    /// `table.exec.state.ttl`: how long unused state is retained; `None` retains it forever.
     pub state_ttl: Option<Duration>,
-    /// `pipeline.max-parallelism`: the number of key groups, fixed for the life of a job's
-    /// state and the limit of its parallelism.
+    /// `pipeline.max-parallelism`: the number of key groups. It is fixed for the life of a job's
+    /// state and limits the parallelism.
     pub key_groups: u16,
-    /// `restart-strategy`: how the job goes on after a failure.
+    /// `restart-strategy`: how the job restarts after a failure.
     pub restarts: RestartStrategy,
-    /// How many checkpoints may fail one after the other before the job does; `None` for any number.
+    /// How many consecutive checkpoints may fail before the job fails; `None` for no limit.
     pub failed_checkpoints_max: Option<u32>,
 }
 
@@ -102,19 +102,20 @@ impl Default for JobSettings {
     }
 }
 
-/// A source or an exchange input, then operators run in one task without queues between them,
-/// then a sink or exchange outputs.
+/// A chain of operators that run in one task without queues between them.
+///
+/// Its input is a source or incoming edges, and its output is a sink or outgoing edges.
 #[derive(Debug, Clone)]
 pub struct Stage {
-    /// The stage's place in the graph.
+    /// The index of the stage in the graph.
     pub id: StageId,
     /// The number of subtasks, at least 1.
     pub parallelism: usize,
-    /// Where rows come from; `None` where they come over edges.
+    /// The source; `None` if the input arrives over edges.
     pub source: Option<SourceSpec>,
     /// The operators; only the first may have more than one input port.
     pub chain: Vec<OperatorNode>,
-    /// Where rows go; `None` where they leave over edges.
+    /// The sink; `None` if the output leaves over edges.
     pub sink: Option<SinkSpec>,
 }
 
@@ -128,9 +129,9 @@ pub struct Edge {
     /// The input port of the receiving chain's first operator. Several edges into one port are a
     /// UNION ALL.
     pub port: usize,
-    /// Which subtask gets which row.
+    /// How rows are distributed among the receiving subtasks.
     pub partitioning: Partitioning,
-    /// The rows' columns.
+    /// The schema of the rows.
     pub schema: SchemaRef,
     /// Whether rows carry weights.
     pub changelog: ChangelogMode,
@@ -143,31 +144,31 @@ pub enum Partitioning {
     Forward,
     /// By the key group of the hash of these columns.
     Hash(Vec<usize>),
-    /// Batches go to the subtasks in turn.
+    /// Whole batches go to the subtasks in turn.
     RoundRobin,
     /// Every subtask gets every row.
     Broadcast,
 }
 
-/// An operator with its place, its input and its output.
+/// An operator in a job graph, with its id and schemas.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OperatorNode {
-    /// The name under which its state is kept.
+    /// The id under which checkpoints store its state.
     pub id: OperatorId,
-    /// What it does.
+    /// The kind of operator and its parameters.
     pub spec: OperatorSpec,
-    /// The columns of each input port.
+    /// The schema of each input port.
     pub inputs: Vec<SchemaRef>,
-    /// The columns that it produces.
+    /// The schema of the output.
     pub output: SchemaRef,
 }
 
-/// A table that is read.
+/// The source of a stage: a table scan or a batch query.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SourceSpec {
-    /// The name under which the positions of its splits are kept.
+    /// The id under which checkpoints store the positions of its splits.
     pub id: OperatorId,
-    /// The table's name, for people.
+    /// The table's name.
     pub table: String,
     /// The connector's name, as in `'connector' = 'nexmark'`.
     pub connector: String,
@@ -178,69 +179,70 @@ pub struct SourceSpec {
     /// The columns to produce: a subset of `table_schema` in its order, with struct columns
     /// themselves narrowed to the fields that are used.
     pub schema: SchemaRef,
-    /// Conditions over `table_schema` that the connector has promised to enforce. Their columns
-    /// need not be produced.
+    /// Pushed-down predicates over `table_schema`, which the connector enforces. Their columns need
+    /// not be in `schema`.
     pub filters: Vec<Arc<dyn PhysicalExpr>>,
-    /// Rows after which the source may stop, per split.
+    /// A pushed-down limit: the number of rows after which each split may stop.
     pub limit: Option<u64>,
-    /// Project and Filter operators that run before the watermark is taken, for computed columns
-    /// and what was pushed below the watermark.
+    /// `Project` and `Filter` operators that run before watermark generation: computed columns, and
+    /// operators pushed below the watermark.
     pub prepare: Vec<OperatorNode>,
-    /// How the watermark follows from the rows; `None` where nothing needs one.
+    /// How watermarks are generated; `None` if no operator needs them.
     pub watermark: Option<WatermarkSpec>,
-    /// The query whose rows these are, and no connector's.
+    /// The batch query that produces the rows instead of a connector.
     pub query: Option<Arc<BatchQuery>>,
 }
 
-/// A query over tables that end, for DataFusion's batch engine.
+/// A query over bounded tables, run by DataFusion's batch engine.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchQuery {
-    /// The plan, optimised; each scan is of a [`QueryTable`](crate::batch_query::QueryTable).
+    /// The optimised plan. Each scan reads a [`QueryTable`](crate::batch_query::QueryTable).
     pub plan: Opaque<LogicalPlan>,
-    /// Into how many parts rows are divided that are worked on side by side.
+    /// The number of partitions that are processed in parallel.
     pub parallelism: usize,
 }
 
-/// WATERMARK FOR `time` AS `expr`. The watermark of a split is the greatest value of the
-/// expression over its rows, less one millisecond: rows at the watermark's value itself may
-/// still come, as in Flink.
+/// `WATERMARK FOR time AS expr`.
+///
+/// The watermark of a split is the maximum of the expression over its rows, minus one millisecond.
+/// Rows at exactly that maximum are therefore not late, as in Flink.
 #[derive(Debug, Clone)]
 pub struct WatermarkSpec {
-    /// Index of the event time's column in the prepared rows.
+    /// Index of the event-time column in the output of [`SourceSpec::prepare`].
     pub time: usize,
-    /// The watermark of a row: a timestamp over the prepared rows.
+    /// A timestamp expression over the same rows.
     pub expr: Arc<dyn PhysicalExpr>,
 }
 
-// Derived, it would move the expression out of the other one.
+// Written by hand because the derived implementation would move `expr` out of `other`.
 impl PartialEq for WatermarkSpec {
     fn eq(&self, other: &Self) -> bool {
         self.time == other.time && self.expr.eq(&other.expr)
     }
 }
 
-/// A table that is written.
+/// The sink of a stage.
 #[derive(Debug, Clone)]
 pub struct SinkSpec {
-    /// The name under which its committables are kept.
+    /// The id under which checkpoints store its committables.
     pub id: OperatorId,
-    /// The table's name, for people.
+    /// The table's name.
     pub table: String,
-    /// Where rows go.
+    /// The destination of the rows.
     pub target: SinkTarget,
-    /// The columns that arrive.
+    /// The schema of the input.
     pub schema: SchemaRef,
-    /// Whether retractions arrive.
+    /// Whether the input contains retractions.
     pub changelog: ChangelogMode,
-    /// The columns that say which row a change is about, where that is known. There is at most
-    /// one row with the same values in them, and none of them where there is at most one row.
+    /// The columns that identify the row that a change affects, if known. At most one row exists
+    /// per key; an empty key means at most one row in total.
     pub upsert_key: Option<Vec<usize>>,
 }
 
-/// Where a sink's rows go.
+/// The destination of a sink's rows.
 #[derive(Debug, Clone)]
 pub enum SinkTarget {
-    /// Into a table.
+    /// A table, written by a connector.
     Connector {
         /// The connector's name.
         connector: String,
@@ -253,15 +255,12 @@ pub enum SinkTarget {
         /// PRIMARY KEY columns, as indices.
         primary_key: Vec<usize>,
     },
-    /// To the client that runs the query.
+    /// The client that runs the query.
     Client,
 }
 
 impl JobGraph {
-    /// Returns a stage.
-    ///
-    /// # Panics
-    /// Where the id is of another graph.
+    /// Returns a stage. Panics if `id` is not in this graph.
     #[must_use]
     pub fn stage(&self, id: StageId) -> &Stage {
         &self.stages[id.index()]
@@ -277,8 +276,8 @@ impl JobGraph {
         self.edges.iter().filter(move |edge| edge.from == id)
     }
 
-    /// Returns the stages with sources of which nobody needs further rows: all that they feed
-    /// ends at stages that are satisfied.
+    /// Returns the source stages that can stop early, because every path from them leads to a
+    /// `satisfied` stage, such as one whose `LIMIT` is reached.
     #[must_use]
     pub fn needless_sources(&self, satisfied: &BTreeSet<StageId>) -> BTreeSet<StageId> {
         let mut needed = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! What rows are ordered by, and who sees an order that nobody asked for.
+//! Sort keys, and whether the arrival order of rows is observable.
 
 use arrow::datatypes::Schema;
 use datafusion::logical_expr::AggregateUDF;
@@ -10,7 +10,7 @@ use super::{AggregateCall, JobGraph, SinkTarget};
 use crate::graph::CHANGELOG_MODE_OPTION;
 use crate::{Result, StageId};
 
-/// One column that rows are sorted by.
+/// One column of a sort order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SortKey {
     /// The column.
@@ -33,7 +33,7 @@ pub(super) fn explain_order(keys: &[SortKey], rows: &Schema) -> String {
         let nulls = match (key.nulls_first, key.descending) {
             (true, true) => " NULLS FIRST",
             (false, false) => " NULLS LAST",
-            // As they come of themselves.
+            // The default for this direction.
             _ => "",
         };
         format!("{}{direction}{nulls}", rows.field(key.column).name())
@@ -46,7 +46,7 @@ pub(super) fn order_signature(keys: &[SortKey], rows: &Schema) -> String {
     }))
 }
 
-/// Functions whose result does not depend on the order of their input, though they do not say so.
+/// Order-insensitive aggregate functions that DataFusion does not declare as such.
 const UNORDERED: &[&str] = &[
     "approx_distinct",
     "avg",
@@ -60,8 +60,8 @@ const UNORDERED: &[&str] = &[
 ];
 
 impl JobGraph {
-    /// Tells whether it shows in which order the rows of a stage come: one by one they reach a
-    /// client, a changelog of upserts, a LIMIT or an aggregate function that goes by it.
+    /// Returns whether the order of a stage's rows is observable: they reach a client, an upsert
+    /// changelog, a `LIMIT` or an order-sensitive aggregate function.
     #[must_use]
     pub fn shows_order(&self, id: StageId) -> bool {
         let stage = self.stage(id);
@@ -81,8 +81,8 @@ pub(super) fn is_by_order(call: &AggregateCall) -> bool {
     goes_by_order(&call.function, !call.order_by.is_empty())
 }
 
-/// Tells whether what an aggregate function returns depends on the order in which rows come, where it
-/// may be given one of its own.
+/// Returns whether the result of an aggregate function depends on arrival order. `is_ordered` means
+/// that the call has its own `ORDER BY`.
 pub(crate) fn goes_by_order(function: &AggregateUDF, is_ordered: bool) -> bool {
     !is_ordered
         && !function.order_sensitivity().is_insensitive()

@@ -1,22 +1,22 @@
-//! How a job goes on after a failure.
+//! How a job restarts after a failure.
 
 use std::time::Duration;
 
-/// How often and after which pauses a job that has failed is started again from its last checkpoint,
-/// where the failure may not come again: Flink's `restart-strategy`.
+/// How often, and after what delay, a job restarts from its last checkpoint after a transient
+/// failure. It corresponds to Flink's `restart-strategy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RestartStrategy {
-    /// How often; `None` for as long as it does not fail in the same way again and again.
+    /// The maximum number of restarts; `None` restarts unless the same failure keeps recurring.
     pub attempts: Option<u32>,
-    /// Within which time these are counted.
+    /// The interval within which restarts are counted.
     pub interval: Duration,
-    /// The first pause.
+    /// The initial delay.
     pub pause: Duration,
-    /// How many times as long as the one before each pause is.
+    /// The backoff multiplier between consecutive delays.
     pub factor: u32,
-    /// The longest pause.
+    /// The maximum delay.
     pub pause_max: Duration,
-    /// After so long without a failure the earlier ones are forgotten.
+    /// Earlier failures are forgotten after this long without one.
     pub calm: Duration,
 }
 
@@ -34,19 +34,19 @@ impl Default for RestartStrategy {
 }
 
 impl RestartStrategy {
-    /// Has jobs end with their first failure.
+    /// Returns the strategy that never restarts.
     #[must_use]
     pub fn none() -> Self {
         Self { attempts: Some(0), ..Self::default() }
     }
 
-    /// Starts a job again so many times, after pauses of one length.
+    /// Restarts up to `attempts` times, with a fixed delay.
     #[must_use]
     pub fn fixed(attempts: u32, pause: Duration) -> Self {
         Self::failure_rate(attempts, Duration::MAX, pause)
     }
 
-    /// Starts a job again so many times within any `interval`, after pauses of one length.
+    /// Restarts up to `attempts` times within any `interval`, with a fixed delay.
     #[must_use]
     pub fn failure_rate(attempts: u32, interval: Duration, pause: Duration) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! Windows of a job graph.
+//! Definitions of tumbling, hopping and cumulating windows.
 
 use arrow::datatypes::Schema;
 
@@ -7,14 +7,14 @@ use super::fields::variants;
 use crate::Result;
 use crate::wording::describe_ms;
 
-/// How time is cut into windows. All are `[start, end)`, aligned to the epoch plus `offset`.
+/// The shape of time windows. Each is `[start, end)`, aligned to the Unix epoch plus an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
 pub enum Window {
-    /// Windows of `size_ms`, one after the other.
+    /// Consecutive, non-overlapping windows of `size_ms`.
     Tumble {
         /// Length in milliseconds, positive.
         size_ms: i64,
-        /// Shift against the epoch in milliseconds.
+        /// Offset from the Unix epoch in milliseconds.
         offset_ms: i64,
     },
     /// Windows of `size_ms` that start every `slide_ms`.
@@ -23,7 +23,7 @@ pub enum Window {
         size_ms: i64,
         /// Distance between two starts in milliseconds, positive.
         slide_ms: i64,
-        /// Shift against the epoch in milliseconds.
+        /// Offset from the Unix epoch in milliseconds.
         offset_ms: i64,
     },
     /// Windows that start every `size_ms` and grow by `step_ms` until they are `size_ms` long.
@@ -32,7 +32,7 @@ pub enum Window {
         size_ms: i64,
         /// Growth in milliseconds, positive.
         step_ms: i64,
-        /// Shift against the epoch in milliseconds.
+        /// Offset from the Unix epoch in milliseconds.
         offset_ms: i64,
     },
 }
@@ -76,24 +76,24 @@ impl std::fmt::Display for Window {
     }
 }
 
-/// Windows and the time by which rows fall into them.
+/// A window shape and the time attribute that assigns rows to windows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WindowSpec {
-    /// By the event time in column `time`, a timestamp without time zone of any unit. Rows whose
-    /// windows have all fired are late: dropped and counted.
+    /// By the event time in column `time`, a timestamp of any unit without time zone. A row whose
+    /// windows have all fired is late: it is dropped and counted.
     EventTime {
-        /// How time is cut.
+        /// The shape of the windows.
         window: Window,
-        /// Index of the event time's column.
+        /// Index of the event-time column.
         time: usize,
     },
-    /// By the clock's time when the row is taken.
+    /// By the processing time at which the row arrives.
     ProcessingTime {
-        /// How time is cut.
+        /// The shape of the windows.
         window: Window,
     },
-    /// The rows already carry their window (they come from a window operator): its start and end
-    /// are these columns. It fires when the watermark reaches `end - 1 ms`.
+    /// By window bounds that an upstream window operator attached to the rows. A window fires when
+    /// the watermark reaches `end - 1 ms`.
     Attached {
         /// Index of the column of window starts.
         start: usize,

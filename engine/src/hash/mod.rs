@@ -1,11 +1,11 @@
-//! The one hash of keys, and the key groups that follow from it.
+//! The key hash, and the key groups derived from it.
 //!
-//! The same 64 bits decide which subtask gets a row, where it lies in a group table and where a
-//! join looks for partners, so they are computed once per batch. Equal values have equal hashes
-//! whatever their encoding: strings of any layout, dictionaries, integers of any width, -0.0 and
-//! 0.0, all NaNs. Checkpoints depend on it: changing any value is a new [`HASH_VERSION`].
+//! The same 64 bits select a row's subtask, its bucket in a group table and its matches in a join,
+//! so they are computed once per batch. Equal values hash equally in any encoding: strings of any
+//! layout, dictionaries, integers of any width, -0.0 and 0.0, and all NaNs. Checkpoints depend on
+//! it: changing any value is a new [`HASH_VERSION`].
 //!
-//! Nested columns are hashed by their Arrow row format.
+//! Nested columns are hashed in Arrow's row format.
 
 use std::ops::Range;
 
@@ -26,7 +26,7 @@ use arrow::row::{RowConverter, SortField};
 
 use crate::{Error, Result};
 
-/// The version of the hash. State written under another one cannot be read.
+/// The version of the hash function. State written under another version cannot be restored.
 pub const HASH_VERSION: u16 = 1;
 
 const SEED: u64 = 0x243f_6a88_85a3_08d3;
@@ -34,11 +34,11 @@ const NULL: u64 = 0x1319_8a2e_0370_7344;
 const WORD: u64 = 0x9e37_79b9_7f4a_7c15;
 const TAIL: u64 = 0xa409_3822_299f_31d1;
 
-/// Hashes rows: one value per row of `columns`, put into `hashes` in place of what was there.
-/// Nulls have a hash of their own. Without columns there are no hashes.
+/// Replaces the contents of `hashes` with one hash per row of `columns`. NULL has a hash of its
+/// own. Without columns, `hashes` is left empty.
 ///
 /// # Errors
-/// `Compute` where a nested column has a type without a row format.
+/// `Compute` if a nested column has a type without a row format.
 pub fn hash_columns(columns: &[ArrayRef], hashes: &mut Vec<u64>) -> Result<()> {
     hashes.clear();
     hashes.resize(columns.first().map_or(0, Array::len), SEED);
@@ -48,22 +48,22 @@ pub fn hash_columns(columns: &[ArrayRef], hashes: &mut Vec<u64>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the key group of a hash, below `count`. It comes from bits that a hash table uses
-/// neither for its buckets nor for its tags.
+/// Returns the key group of a hash, in `0..count`. It uses bits that a hash table uses for neither
+/// buckets nor tags.
 #[must_use]
 pub fn key_group(hash: u64, count: u16) -> u16 {
     let bits = (hash >> 16) & u64::from(u32::MAX);
     ((bits * u64::from(count)) >> 32) as u16
 }
 
-/// Returns the subtask, out of `parallelism`, that owns a key group, out of `count`.
+/// Returns the subtask that owns `key_group`, given `count` key groups.
 #[must_use]
 pub fn subtask_of(key_group: u16, parallelism: usize, count: u16) -> usize {
     usize::from(key_group) * parallelism / usize::from(count)
 }
 
 /// Returns the key groups that a subtask owns: the inverse of [`subtask_of`]. The ranges of all
-/// subtasks follow one another and cover all groups.
+/// subtasks are contiguous and cover every group.
 #[must_use]
 pub fn key_groups_of(subtask: usize, parallelism: usize, count: u16) -> Range<u16> {
     let first = |subtask: usize| (subtask * usize::from(count)).div_ceil(parallelism) as u16;
@@ -85,7 +85,7 @@ pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
     for word in words {
         hash = fold_multiply(hash ^ u64::from_le_bytes(*word), WORD);
     }
-    // The rest with zeros behind it. Copying it takes longer than all else.
+    // The remaining bytes, padded with zeros. Copying them would cost more than the whole hash.
     let tail = match bytes.last_chunk() {
         Some(last) => u64::from_le_bytes(*last).unbounded_shr(64 - 8 * rest.len() as u32),
         None => rest.iter().rfold(0, |tail, byte| tail << 8 | u64::from(*byte)),
@@ -277,7 +277,7 @@ where
     ) -> Result<()> {
         let dictionary = column.as_dictionary::<K>();
         let mut values = vec![0; dictionary.values().len()];
-        // A function pointer, lest dictionaries of dictionaries instantiate without end.
+        // A function pointer prevents infinite instantiation for nested dictionaries.
         let assign: fn(&mut u64, u64) = |hash, value| *hash = value;
         fold_column(dictionary.values(), &mut values, assign)?;
         fold_primitive(dictionary.keys(), hashes, combine, |key| values[key.as_usize()]);
@@ -314,7 +314,7 @@ fn fold_rows<C: Fn(&mut u64, u64)>(
 #[cfg(test)]
 mod tests;
 
-/// Computes the hash of each row's keys. Without keys all rows have the same.
+/// Hashes the key columns of each row. Without keys, every row has the hash 0.
 pub(crate) fn hash_keys(rows: &RecordBatch, keys: &[usize]) -> Result<Vec<u64>> {
     if keys.is_empty() {
         return Ok(vec![0; rows.num_rows()]);

@@ -1,4 +1,4 @@
-//! How much memory the machine gives this process.
+//! Derives the default memory limit from physical memory and cgroup limits.
 
 use std::path::Path;
 
@@ -6,11 +6,12 @@ use std::path::Path;
 const FALLBACK_BYTES: usize = 8 << 30;
 /// Memory that a process needs whatever its jobs hold: code, buffers, caches.
 const RESERVED_BYTES: usize = 256 << 20;
-/// The share of the remainder that jobs may hold. The rest covers batches in flight and the allocator.
+/// The share of the remainder that jobs may hold. The rest covers batches in flight and the
+/// allocator.
 const BUDGET_PERCENT: usize = 70;
 
-/// Returns the default memory limit of this process, in bytes. It derives from the physical memory or
-/// the cgroup limit, whichever is smaller.
+/// Returns the default memory limit of this process, in bytes. It derives from the physical memory
+/// or the cgroup limit, whichever is smaller.
 #[must_use]
 pub fn default_process_limit() -> usize {
     limit_for(available_bytes(Path::new("/")).unwrap_or(FALLBACK_BYTES))

@@ -13,7 +13,7 @@ use crate::{Error, Result};
 /// The limit of a job without `state.memory-budget`: only the limit of the process applies.
 pub const NO_JOB_LIMIT: usize = usize::MAX;
 
-/// A number of bytes shared by the tasks of one job on one worker.
+/// The memory budget shared by the tasks of one job on one worker.
 #[derive(Debug)]
 pub struct MemoryBudget {
     limit_bytes: usize,
@@ -26,14 +26,14 @@ pub struct MemoryBudget {
 struct Books {
     held_bytes: usize,
     peak_bytes: usize,
-    /// By what people call that which holds.
+    /// Bytes in use, by consumer name.
     by_holder: BTreeMap<&'static str, usize>,
 }
 
-/// Bytes, and what people call that which holds them: an operator mostly.
+/// The name of a memory consumer, usually an operator, and the bytes that it uses.
 pub type Holding = (&'static str, usize);
 
-/// Bytes that are held until this is dropped.
+/// Bytes that count against a [`MemoryBudget`] until this value is dropped.
 #[derive(Debug)]
 pub struct Hold {
     budget: Arc<MemoryBudget>,
@@ -41,20 +41,20 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Counts more under this.
+    /// Increases the reservation by `bytes`.
     ///
     /// # Errors
-    /// `Memory` where the sum is over the budget.
+    /// `Memory` if the budget is exceeded.
     pub fn grow(&mut self, bytes: usize) -> Result<()> {
         let before = self.holding;
         self.holding.1 += bytes;
         self.budget.change(&[before], &[self.holding])
     }
 
-    /// Counts more for the same holder, for as long as the answer lives.
+    /// Creates a separate reservation for the same consumer.
     ///
     /// # Errors
-    /// `Memory` where the sum is over the budget.
+    /// `Memory` if the budget is exceeded.
     pub fn beside(&self, bytes: usize) -> Result<Self> {
         self.budget.hold(self.holding.0, bytes)
     }
@@ -82,13 +82,13 @@ impl Books {
 }
 
 impl MemoryBudget {
-    /// Makes a budget of `limit_bytes` that is independent of all others.
+    /// Creates a budget of `limit_bytes` that is independent of all others.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
         Self { limit_bytes, process: None, books: Mutex::default() }
     }
 
-    /// Makes a budget of `limit_bytes` that also counts towards the limit of this process.
+    /// Creates a budget of `limit_bytes` that also counts towards the limit of this process.
     #[must_use]
     pub fn in_process(limit_bytes: usize) -> Self {
         Self::within(ProcessBudget::global(), limit_bytes)
@@ -99,48 +99,48 @@ impl MemoryBudget {
         Self { limit_bytes, process: Some(Arc::clone(process)), books: Mutex::default() }
     }
 
-    /// Returns the most that the job can hold if it is alone in its process, in bytes.
+    /// Returns the bytes that the job can use if it is alone in its process.
     #[must_use]
     pub fn limit_bytes(&self) -> usize {
         let process = self.process.as_ref().map_or(usize::MAX, |process| process.limit_bytes());
         self.limit_bytes.min(process)
     }
 
-    /// Returns what is held now, in bytes.
+    /// Returns the bytes currently in use.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.books().held_bytes
     }
 
-    /// Returns the most that was held at once so far, in bytes.
+    /// Returns the peak usage so far, in bytes.
     #[must_use]
     pub fn peak_bytes(&self) -> usize {
         self.books().peak_bytes
     }
 
-    /// Counts what is held for `holder` beside its state, for as long as the answer lives.
+    /// Reserves `bytes` for the consumer `holder`, in addition to its state.
     ///
     /// # Errors
-    /// `Memory` where the sum is over the budget.
+    /// `Memory` if the budget is exceeded.
     pub fn hold(self: &Arc<Self>, holder: &'static str, bytes: usize) -> Result<Hold> {
         let hold = Hold { budget: Arc::clone(self), holding: (holder, bytes) };
         self.change(&[], &[hold.holding])?;
         Ok(hold)
     }
 
-    /// Changes what `holder` holds from `before` to `now` bytes; see [`Self::change`].
+    /// Changes the usage of `holder` from `before` to `now` bytes; see [`Self::change`].
     ///
     /// # Errors
-    /// `Memory` where the sum is over the budget.
+    /// `Memory` if the budget is exceeded.
     pub fn resize(&self, holder: &'static str, before: usize, now: usize) -> Result<()> {
         self.change(&[(holder, before)], &[(holder, now)])
     }
 
-    /// Puts what is held `now` in the place of what was `before`.
+    /// Replaces the usage `before` with the usage `now`.
     ///
     /// # Errors
-    /// `Memory` or `ProcessMemory` if it has grown and the sum is over the job's or the process's
-    /// limit. The error names the job's largest holder. The change is counted all the same.
+    /// `Memory` or `ProcessMemory` if the usage grew and exceeds the limit of the job or the
+    /// process. The error names the job's largest consumer. The change is recorded even then.
     pub fn change(&self, before: &[Holding], now: &[Holding]) -> Result<()> {
         let sum = |holdings: &[Holding]| holdings.iter().map(|holding| holding.1).sum::<usize>();
         let books = self.record(before, now);
@@ -176,7 +176,7 @@ impl MemoryBudget {
     }
 
     fn books(&self) -> MutexGuard<'_, Books> {
-        // Nothing panics while the lock is held, and books are whole after each change.
+        // Nothing panics while the lock is held, so a poisoned lock still has consistent data.
         self.books.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

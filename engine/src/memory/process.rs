@@ -60,8 +60,8 @@ impl ProcessBudget {
         self.held_bytes.fetch_add(now.wrapping_sub(before), Relaxed);
     }
 
-    /// Returns whether a job may have grown to `job_bytes`. A small job that happens to take the last
-    /// bytes gets some grace, so that the job that filled the budget is the one that fails.
+    /// Returns whether a job may have grown to `job_bytes`. A small job that happens to take the
+    /// last bytes gets some grace, so that the job that filled the budget is the one that fails.
     pub(super) fn admits(&self, job_bytes: usize) -> bool {
         let limit = self.limit_bytes();
         let excess = self.held_bytes().saturating_sub(limit);

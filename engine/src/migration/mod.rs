@@ -1,8 +1,8 @@
 //! Reads the checkpoints of earlier releases.
 //!
-//! A restored job keeps the operator ids of its checkpoint, because state files and commit logs name them. To match
-//! them with the operators of today's plan, each release's id computation is kept here, frozen. State tables are
-//! converted while they are read, by the steps in `UPGRADES`.
+//! A restored job keeps the operator ids of its checkpoint, because state files and commit logs
+//! name them. To match them with the operators of today's plan, each release's id computation is
+//! kept here, frozen. State tables are converted while they are read, by the steps in `UPGRADES`.
 //!
 //! The corpus in `tests/compat` pins both.
 
@@ -24,7 +24,7 @@ struct Upgrade {
     apply: fn(&Upgrader, &RecordBatch) -> Result<RecordBatch>,
 }
 
-/// Whoever raises the version of a state table adds a step here.
+/// Add a step here when you raise the version of a state table.
 const UPGRADES: &[Upgrade] = &[
     Upgrade { table: "groups", from: 1, apply: single_node::upgrade_groups },
     Upgrade { table: "slices", from: 1, apply: single_node::upgrade_slices },

@@ -1,4 +1,4 @@
-//! From an operator's node in the graph to the operator.
+//! Builds operators from the nodes of a job graph.
 
 use super::aggregate::group_aggregate::GroupAggregate;
 use super::join::changelog_join::ChangelogJoin;
@@ -28,8 +28,8 @@ use crate::graph::{OperatorNode, OperatorSpec};
 /// Builds the operator that a node describes, for the subtask of `context`.
 ///
 /// # Errors
-/// `Invalid` where the node asks for what the operator cannot do; `Internal` where its columns
-/// and expressions do not fit one another.
+/// `Invalid` if the operator does not support the spec; `Internal` if its schemas and expressions
+/// are inconsistent.
 pub fn build(node: &OperatorNode, context: &OperatorContext) -> Result<Box<dyn Operator>> {
     Ok(match &node.spec {
         OperatorSpec::Project(exprs) => {

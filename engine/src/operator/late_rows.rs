@@ -1,4 +1,4 @@
-//! Rows whose time has passed are left out and counted.
+//! Drops and counts late rows.
 
 use arrow::array::{Array, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
@@ -10,11 +10,11 @@ use crate::state::Counts;
 use crate::state::table::watermarks::Passed;
 use crate::{Error, Result};
 
-/// Tells rows that are in time from others, by a column of times.
+/// Drops the rows whose time is NULL or at or below the watermark of their key group.
 pub(super) struct Lateness {
     pub(super) keys: Vec<usize>,
     pub(super) time: usize,
-    /// The latest value of that column that is late.
+    /// The latest time that is late.
     pub(super) passed: Passed,
     pub(super) counts: Counts,
 }
@@ -29,7 +29,7 @@ impl Lateness {
         }
     }
 
-    /// Returns the rows that are in time.
+    /// Returns the rows that are on time, and counts the others.
     pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<RecordBatch> {
         let times = milliseconds(rows.column(self.time))?;
         let hashes = if self.passed.is_even() { Vec::new() } else { hash_keys(rows, &self.keys)? };

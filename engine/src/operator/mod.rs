@@ -1,7 +1,15 @@
-//! What is done to rows: one operator per file.
+//! The operators, in one folder per family.
 //!
-//! Operators are synchronous and know no clock, channel, task or thread: the task around them
-//! merges watermarks, aligns barriers and moves batches.
+//! | family | operators |
+//! | --- | --- |
+//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, Materialize |
+//! | `aggregate` | GroupAggregate, and the accumulators |
+//! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
+//! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, LookupJoin |
+//! | `over` | OverAggregate, RunningAggregate |
+//! | `rank` | TopN, Sort, Limit |
+//!
+//! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
 mod aggregate;
 mod build;
@@ -218,35 +226,38 @@ pub trait Operator: Send {
     }
 }
 
-/// An operator without state, timers or more than one input.
+/// A stateless operator with one input and no timers. Watermarks pass through it unchanged.
 pub trait Transform: Send {
-    /// Emits what becomes of a batch.
+    /// Emits the result for a batch.
     ///
     /// # Errors
-    /// `Compute` where an expression fails on these rows.
+    /// `Compute` if an expression fails on these rows.
     fn transform(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
 }
 
-/// Bytes that are emitted between two entries in the books.
+/// Emitted bytes are charged to the budget in steps of this size.
 const BYTES_PER_HOLD: usize = 4 << 20;
-/// An output is [full](Output::is_full) with this many batches, or after one of more bytes than this.
+/// An output is [full](Output::is_full) with this many batches, or after a batch larger than
+/// `SMALL_BATCH_BYTES`.
 const SMALL_BATCHES_MAX: usize = 64;
 const SMALL_BATCH_BYTES: usize = 32 << 10;
 
-/// Collects what an operator emits, and counts it where it becomes much: one call may emit as much
-/// as the operator holds.
+/// Collects the batches that an operator emits.
+///
+/// Large outputs count against the memory budget, because one call may emit an operator's whole
+/// state.
 #[derive(Debug, Default)]
 pub struct Output {
-    /// Some have an entry in the books, for themselves and those before them.
+    /// A reservation covers its own batch and the uncovered ones before it.
     batches: VecDeque<(Batch, Option<Hold>)>,
-    /// The budget, and on whose account what is emitted goes.
+    /// The budget, and the consumer name that the output is charged to.
     account: Option<(Arc<MemoryBudget>, &'static str)>,
     is_paused: bool,
     unaccounted_bytes: usize,
 }
 
 impl Output {
-    /// Makes the output of an operator, whose bytes count.
+    /// Creates an output whose bytes are charged to `operator`.
     pub(crate) fn of(operator: &'static str, budget: Arc<MemoryBudget>) -> Self {
         Self { account: Some((budget, operator)), ..Self::default() }
     }
@@ -254,7 +265,7 @@ impl Output {
     /// Emits a batch; an empty one is dropped.
     ///
     /// # Errors
-    /// `Memory` where what is emitted does not fit the budget beside what is held.
+    /// `Memory` if the pending output exceeds the budget.
     pub fn push(&mut self, batch: Batch) -> Result<()> {
         let has_others = !self.batches.is_empty();
         if let Some((budget, operator)) = &self.account
@@ -272,19 +283,18 @@ impl Output {
         Ok(())
     }
 
-    /// Emits rows that the operator no longer holds, and which are still on its account; an empty
-    /// batch is dropped.
+    /// Emits rows that are moved out of the operator's state and are therefore already counted. An
+    /// empty batch is dropped.
     pub fn push_own(&mut self, batch: Batch) {
         if !batch.is_empty() {
             self.batches.push_back((batch, None));
         }
     }
 
-    /// Tells whether there is room for results of so many bytes beside what is held, before they are
-    /// made.
+    /// Checks that the budget has room for a result of `bytes`, before it is computed.
     ///
     /// # Errors
-    /// `Memory` where there is not.
+    /// `Memory` if it does not.
     pub fn expect(&self, bytes: usize) -> Result<()> {
         match &self.account {
             Some((budget, operator)) if bytes > BYTES_PER_HOLD => {
@@ -294,53 +304,55 @@ impl Output {
         }
     }
 
-    /// Says that the call has more to emit. Once what is here has gone on, the operator is
-    /// [resumed](Operator::resume), and told nothing else in between: so a fan-out of any size takes little memory.
+    /// Signals that the current call has more to emit.
+    ///
+    /// The task forwards the pending batches and then calls [`Operator::resume`], with no other
+    /// input in between. A fan-out of any size therefore needs little memory.
     pub fn pause(&mut self) {
         self.is_paused = true;
     }
 
-    /// Tells whether an operator that emits many batches, which may be tiny, should pause now.
+    /// Returns whether an operator that emits many batches, which may be tiny, should pause now.
     fn is_full(&self) -> bool {
         let is_large = |(batch, _): &(Batch, _)| batch.memory_bytes() > SMALL_BATCH_BYTES;
         self.batches.len() >= SMALL_BATCHES_MAX || self.batches.back().is_some_and(is_large)
     }
 
-    /// Tells whether the operator is to be resumed, which the caller does then.
+    /// Clears the pause flag. If it was set, the caller must resume the operator.
     pub(crate) fn take_pause(&mut self) -> bool {
         std::mem::take(&mut self.is_paused)
     }
 
-    /// Takes what has been emitted, in order.
+    /// Removes the emitted batches, in order.
     pub fn drain(&mut self) -> impl Iterator<Item = Batch> + '_ {
         self.unaccounted_bytes = 0;
         std::iter::from_fn(|| self.batches.pop_front().map(|(batch, _)| batch))
     }
 
-    /// Tells whether nothing has been emitted, and nothing is still to be.
+    /// Returns whether there are no pending batches and the operator is not paused.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty() && !self.is_paused
     }
 }
 
-/// What an operator learns about its surroundings when it is built.
+/// The subtask that an operator is built for.
 #[derive(Debug, Clone)]
 pub struct OperatorContext {
-    /// Its subtask's number.
+    /// The index of the subtask, from 0.
     pub subtask: usize,
     /// The number of subtasks.
     pub parallelism: usize,
-    /// The key groups whose rows it gets.
+    /// The key groups that the subtask owns.
     pub key_groups: Range<u16>,
     /// The number of key groups of the job.
     pub key_group_count: u16,
-    /// How long state may be unused before it is dropped; `None` for ever.
+    /// The job's state TTL; `None` retains state forever.
     pub state_ttl: Option<Duration>,
 }
 
 impl OperatorContext {
-    /// Returns the time to live of an input that may have its own.
+    /// Returns the effective TTL, given an optional override in which zero means no expiry.
     fn ttl_of(&self, own: Option<Duration>) -> Option<Duration> {
         own.or(self.state_ttl).filter(|ttl| !ttl.is_zero())
     }

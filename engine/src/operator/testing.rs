@@ -1,7 +1,7 @@
-//! Operators under test: batches written as text, one row a line.
+//! A test harness for operators, with batches written as strings of one row per line.
 //!
-//! A schema is `name:type …` with the types int, float, text, bool, ts (milliseconds) and dec
-//! (two decimals). A row is `+` or `-` and a cell per column, separated by blanks; `~` is null.
+//! A schema is `name:type …` with the types int, float, text, bool, ts (milliseconds) and dec (two
+//! decimals). A row is `+` or `-` and one cell per column, separated by spaces; `~` is NULL.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -29,7 +29,7 @@ use crate::time::{TimestampMs, Watermark};
 
 const KEY_GROUPS: u16 = 16;
 
-/// Returns the schema that a text describes; all columns are nullable.
+/// Parses a schema. All columns are nullable.
 pub(crate) fn schema(text: &str) -> SchemaRef {
     let field = |text: &str| {
         let (name, kind) = text.split_once(':').expect("a column is name:type");
@@ -47,7 +47,7 @@ pub(crate) fn schema(text: &str) -> SchemaRef {
     Arc::new(Schema::new(text.split_whitespace().map(field).collect::<Vec<_>>()))
 }
 
-/// Returns the batch that a text describes; without weights where it has no `-` row.
+/// Parses a batch. It has weights only if there is a `-` row.
 pub(crate) fn batch(schema: &SchemaRef, text: &str) -> Batch {
     let lines: Vec<Vec<&str>> = text
         .lines()
@@ -91,7 +91,7 @@ fn column(kind: &DataType, cells: Vec<Option<&str>>) -> ArrayRef {
     }
 }
 
-/// Returns a batch as text, one line per row; timestamps in milliseconds.
+/// Formats a batch, one line per row, with timestamps in milliseconds.
 pub(crate) fn text(batch: &Batch) -> Vec<String> {
     let options = FormatOptions::default().with_null("~");
     let columns = batch.rows().columns();
@@ -114,7 +114,7 @@ pub(crate) fn text(batch: &Batch) -> Vec<String> {
     (0..batch.num_rows()).map(line).collect()
 }
 
-/// Returns the surroundings of one of several subtasks.
+/// Returns the context of one of several subtasks.
 pub(crate) fn context(subtask: usize, parallelism: usize) -> OperatorContext {
     OperatorContext {
         subtask,
@@ -125,7 +125,7 @@ pub(crate) fn context(subtask: usize, parallelism: usize) -> OperatorContext {
     }
 }
 
-/// Returns the first integer whose rows a subtask gets where they are divided by it.
+/// Returns the smallest integer key that a subtask owns.
 pub(crate) fn own_key(subtask: usize, parallelism: usize) -> i64 {
     let keys = Int64Array::from_iter_values(0..1000);
     let mut hashes = Vec::new();
@@ -135,7 +135,7 @@ pub(crate) fn own_key(subtask: usize, parallelism: usize) -> i64 {
     hashes.iter().position(is_own).expect("every subtask has one of a thousand keys") as i64
 }
 
-/// An operator with what goes in and what has come out.
+/// Drives an operator and collects its output.
 pub(crate) struct Harness {
     node: OperatorNode,
     context: OperatorContext,
@@ -162,7 +162,7 @@ impl Harness {
         Self::built(node, context(subtask, parallelism))
     }
 
-    /// Builds an operator whose state is dropped when it is unused for a time.
+    /// Builds an operator with a state TTL.
     pub(crate) fn with_state_ttl(
         spec: OperatorSpec,
         input: &str,
@@ -172,7 +172,7 @@ impl Harness {
         Self::with_ports_and_ttl(spec, &[input], output, ttl_ms)
     }
 
-    /// Builds an operator with any number of inputs whose state is dropped.
+    /// Builds an operator with several inputs and a state TTL.
     pub(crate) fn with_ports_and_ttl(
         spec: OperatorSpec,
         inputs: &[&str],
@@ -225,8 +225,7 @@ impl Harness {
         passed.0
     }
 
-    /// Sets the processing time and fires the timers that are due; returns the output's watermark
-    /// where that follows from the clock.
+    /// Sets the processing time and fires a due timer. Returns the resulting watermark, if any.
     pub(crate) fn time(&mut self, now: TimestampMs) -> Option<TimestampMs> {
         self.now = now;
         if self.operator.next_timer().is_none_or(|timer| timer > now) {
@@ -299,7 +298,7 @@ impl Harness {
         deltas.map(|table| table.rows.num_rows()).sum()
     }
 
-    /// Builds the operator anew at a parallelism, with the state of all subtasks before.
+    /// Builds a new operator at `parallelism` and restores it from `state`.
     pub(crate) fn restored(
         &self,
         state: &[StateTable],
@@ -316,7 +315,7 @@ impl Harness {
         harness
     }
 
-    /// Takes the batches that have come out.
+    /// Takes the emitted batches.
     pub(crate) fn batches(&mut self) -> Vec<Batch> {
         let batches: Vec<Batch> = self.output.drain().collect();
         self.waiting_batches = 0;
@@ -326,12 +325,12 @@ impl Harness {
         batches
     }
 
-    /// Takes the lines that have come out, in order.
+    /// Takes the emitted rows as lines, in order.
     pub(crate) fn lines(&mut self) -> Vec<String> {
         self.batches().iter().flat_map(text).collect()
     }
 
-    /// Takes what has come out and compares it, whatever the order.
+    /// Takes the emitted rows and compares them with `rows`, ignoring order.
     #[track_caller]
     pub(crate) fn expect(&mut self, rows: &str) {
         let mut found = self.lines();
@@ -346,9 +345,9 @@ impl Harness {
     }
 }
 
-/// Gives changes to an operator in pieces, each with what follows it: 0 takes a snapshot, 1 restores the operator from
-/// its state. Returns the rows that stand at the end, as lines of insertions; at no time is there less than
-/// none of a row.
+/// Feeds changes to an operator in pieces of (length, action), where action 0 takes a snapshot and
+/// 1 also restores from it. Returns the final rows as insertions, and asserts that no row is
+/// retracted before it is emitted.
 pub(crate) fn run_in_pieces(
     mut test: Harness,
     lines: &[String],
@@ -409,12 +408,12 @@ pub(crate) fn call(
     }
 }
 
-/// Returns the rows that a text describes, whatever their weights.
+/// Parses rows, ignoring their weights.
 pub(crate) fn table(columns: &str, rows: &str) -> RecordBatch {
     batch(&schema(columns), rows).into_parts().0
 }
 
-/// Returns the lines that DataFusion's batch engine answers to a query of the table `input`.
+/// Returns the result of DataFusion's batch engine for a query over the table `input`.
 pub(crate) fn oracle(input: &RecordBatch, sql: &str) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let found = runtime.block_on(async {

@@ -2,24 +2,24 @@
 
 use std::ops::AddAssign;
 
-/// Rows that were counted up to some point.
+/// Cumulative row counts of a task or operator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Taken from the source or the input channels.
+    /// Rows read from the source or the input channels.
     pub rows_in: u64,
-    /// Given to the sink or the output channels, once for each edge.
+    /// Rows written to the sink or the output channels, once for each edge.
     pub rows_out: u64,
-    /// Dropped for being late.
+    /// Rows dropped because they were late.
     pub late_rows: u64,
-    /// Dropped for having no event time.
+    /// Rows dropped because their event time was NULL.
     pub untimed_rows: u64,
-    /// Malformed and skipped.
+    /// Malformed rows that were skipped.
     pub skipped_rows: u64,
-    /// Retractions whose row had not come by the end, or within the time to live.
+    /// Retractions whose row had not arrived by the end of input or within the state TTL.
     pub unmatched_retractions: u64,
-    /// Retractions that were dropped since their row had outlived its time.
+    /// Retractions dropped because their row had expired.
     pub expired_retractions: u64,
-    /// Keys of a table of upserts for which the query had several rows at once.
+    /// Primary keys of an upsert sink for which the query had several rows at once.
     pub crowded_keys: u64,
 }
 

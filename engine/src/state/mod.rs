@@ -1,11 +1,16 @@
-//! What operators keep, and how it is written into checkpoints.
+//! Operator state, and how it is checkpointed.
 //!
-//! An operator writes its state as named tables of Arrow rows. Keyed tables carry the key group
-//! of each row, so that a checkpoint can be read back by other subtasks than wrote it; lists do
-//! not, and are handed to every subtask, which takes what is its own.
+//! An operator writes its state as named tables of Arrow rows. A *keyed* table has a key group for
+//! each row, so that a checkpoint can be restored at another parallelism. A *list* has none: every
+//! subtask receives all of it and picks what it needs.
 //!
-//! What is small or soon gone is written in full. All else is written as deltas: tombstones for the
-//! rows that have changed since the snapshot before, and then those that there are now.
+//! Small or short-lived state is written in full. Other state is written as *deltas*, in which each
+//! row has a numeric *slot*. A snapshot then consists of tombstones for the slots that changed
+//! since the previous snapshot, followed by the current rows of those slots.
+//!
+//! - `memory`: in-memory data structures
+//! - `table`: structures that track their changes and write deltas
+//! - `checkpoint`: [`StateWriter`], [`StateReader`] and the [file format](mod@file)
 
 pub(crate) mod checkpoint;
 mod counts;

@@ -1,4 +1,4 @@
-//! Where a task's rows come from: other tasks, or a table.
+//! The input of a task: a source or the input gate.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::memory::Holding;
 use crate::operator::OperatorContext;
 use crate::{Epoch, Result};
 
-/// What a source is told to do.
+/// A command that the event loop handles.
 pub(super) enum Order {
-    /// Send this barrier.
+    /// Emit this barrier.
     Barrier(Epoch),
-    /// End where it is.
+    /// Stop at the current position.
     End,
 }
 
@@ -26,7 +26,7 @@ pub(super) enum Happening {
     Input(Event),
     InputEnded,
     Source(SourceEvent),
-    /// A deadline has come.
+    /// A timer or buffer timeout is due.
     Tick,
 }
 
@@ -36,7 +36,7 @@ pub(super) enum Inlet {
 }
 
 impl Inlet {
-    /// Returns the bytes that wait to be read, and what they are called.
+    /// Returns the memory of the queued input.
     pub(super) fn memory(&self) -> Holding {
         match self {
             Self::Gate(gate) => ("Exchange", gate.queued_bytes()),
@@ -48,7 +48,7 @@ impl Inlet {
         matches!(self, Self::Source(..))
     }
 
-    /// Returns the next event. Dropping the future before it is done loses nothing.
+    /// Returns the next event. It is cancellation safe.
     pub(super) async fn next(&mut self, ports: Ports, meter: &Meter) -> Result<Happening> {
         match self {
             Self::Gate(gate) => {

@@ -16,8 +16,8 @@ use crate::graph::{JobGraph, SinkTarget, Stage};
 use crate::memory::MemoryBudget;
 use crate::{Attempt, Epoch, Error, Generation, JobId, Result, StageId};
 
-/// Runs a job to its end on the current runtime, which comes with that of its input or with enough
-/// rows, publishes what its sinks wrote, and returns the rows for the client in the order in which they came.
+/// Runs a job on the current runtime until its input ends or its limit is reached. Commits its
+/// sinks and returns the client's rows in arrival order.
 ///
 /// # Errors
 /// The first error of any task, or `Storage` where a sink cannot publish.
@@ -32,8 +32,8 @@ pub async fn run_local(
     Ok(std::mem::take(&mut *rows))
 }
 
-/// Runs a job as [`run_local`] does, and hands the rows for the client to `client`, of which each
-/// subtask has a clone. Dropping the future stops the job.
+/// Like [`run_local`], but sends the client's rows to `client`, which each subtask clones. Dropping
+/// the future stops the job.
 ///
 /// # Errors
 /// The first error of any task, or `Storage` where a sink cannot publish.
@@ -87,7 +87,7 @@ impl ClientSink for Collect {
 
 type Outcome = (TaskId, Result<Vec<Committable>>);
 
-/// Ends sources of which nobody needs further rows.
+/// Stops the sources whose rows are no longer needed.
 struct Commands {
     graph: Arc<JobGraph>,
     senders: BTreeMap<TaskId, mpsc::UnboundedSender<TaskCommand>>,
@@ -134,8 +134,8 @@ async fn run_one(id: TaskId, task: Task, commands: Arc<Mutex<Commands>>) -> Outc
     (id, outcome)
 }
 
-/// Waits for all tasks. A task that fails closes its channels, so the others end as well; the
-/// error to report is the one that is not a consequence.
+/// Waits for all tasks. A failing task closes its channels, so the others fail too; this returns
+/// the root cause rather than `Closed`.
 async fn join(mut tasks: JoinSet<Outcome>) -> Result<BTreeMap<StageId, Vec<Committable>>> {
     let mut committables: BTreeMap<StageId, Vec<Committable>> = BTreeMap::new();
     let mut first_error = None;

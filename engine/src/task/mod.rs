@@ -1,8 +1,16 @@
-//! How a subtask runs.
+//! The task runtime, which runs one subtask of a stage.
 //!
-//! A task takes messages from its input channels, pushes batches through its chain and hands on
-//! what comes out. It never blocks a thread: where an output is full it waits without holding
-//! the core. All tasks run on a runtime of their own, apart from the one that serves the network.
+//! A task reads from its source or input channels, pushes batches through its operator chain and
+//! writes the output to its sink or output channels. It never blocks a thread: if an output is
+//! full, it yields. Tasks run on their own Tokio runtime, separate from the one that serves the
+//! network.
+//!
+//! - `input`, `source`: the source, with its splits and watermarks
+//! - `exchange`: channels, barrier alignment and partitioning
+//! - `chain`: the operators
+//! - `output`: the sink, the client or the outgoing edges
+//! - [`run()`]: the event loop; [`run_local`] runs a whole job in one process
+//! - `metrics`: counters and timers
 
 mod chain;
 mod exchange;
@@ -37,7 +45,7 @@ pub use source::watermark_splits::{SplitWatermark, WatermarkSplits};
 
 use crate::{Attempt, Epoch, Error, Generation, JobId, OperatorId, Result, StageId};
 
-/// Names a subtask within its job.
+/// Identifies a subtask within its job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TaskId {
     /// The stage.
@@ -46,16 +54,16 @@ pub struct TaskId {
     pub subtask: usize,
 }
 
-/// What travels over a channel between two subtasks, in this order. Channels are FIFO.
+/// A message on the FIFO channel between two subtasks.
 #[derive(Debug, Clone)]
 pub enum Message {
     /// Rows.
     Data(Batch),
-    /// The sender's watermark has risen.
+    /// The sender's watermark has advanced.
     Watermark(Watermark),
-    /// The sender has no rows for now and does not hold watermarks back until it sends again.
+    /// The sender is idle, and does not hold back the watermark until it sends again.
     Idle,
-    /// All messages before belong to the checkpoint of this epoch, all after do not.
+    /// A checkpoint barrier. The checkpoint covers exactly the messages before it.
     Barrier(Epoch),
     /// The sender has finished; nothing follows.
     End,
@@ -66,7 +74,7 @@ pub enum Message {
 pub struct InputChannel {
     /// The input port of the chain's first operator.
     pub port: usize,
-    /// Where messages come from.
+    /// The receiving end.
     pub receiver: Receiver,
 }
 
@@ -76,13 +84,13 @@ pub struct InputChannel {
 pub struct OutputChannels {
     /// Index of the edge in [`JobGraph::edges`].
     pub edge: usize,
-    /// Where messages go, by receiving subtask.
+    /// The sending ends, by receiving subtask.
     pub senders: Vec<Sender>,
 }
 
 /// Everything that a subtask needs to run.
 pub struct Task {
-    /// The job, by the name under which it writes into tables.
+    /// The job, by the unique name under which it writes to tables.
     pub job: JobId,
     /// The job's generation.
     pub generation: Generation,
@@ -96,28 +104,28 @@ pub struct Task {
     pub inputs: Vec<InputChannel>,
     /// The output edges, in the order of [`JobGraph::outputs`].
     pub outputs: Vec<OutputChannels>,
-    /// For a source: what it reads.
+    /// For a source: the splits to read.
     pub splits: TaskSplits,
     /// On restore: the tables that all subtasks of each operator of this stage wrote.
     pub state: BTreeMap<OperatorId, Vec<StateTable>>,
-    /// What to do, until the task ends.
+    /// Commands from the worker. Closing the channel cancels the task.
     pub commands: mpsc::UnboundedReceiver<TaskCommand>,
-    /// Files and time.
+    /// The storage and clock for connectors.
     pub connectors: ConnectorContext,
     /// Where rows for the client go, in a stage whose sink is the client.
     pub client: Option<Box<dyn ClientSink>>,
-    /// The worker's budget for state.
+    /// The job's memory budget on this worker.
     pub memory: Arc<MemoryBudget>,
-    /// What the task counts.
+    /// The task's metrics.
     pub metrics: Arc<TaskMetrics>,
 }
 
-/// The splits of a source's subtask, and where each begins.
+/// The splits of a source subtask, with their start positions.
 #[derive(Debug)]
 pub enum TaskSplits {
-    /// It reads these, and nobody else does.
+    /// Splits that only this subtask reads.
     Own(Vec<SplitState>),
-    /// It reads pieces of them as others do, of which it is the one of this number.
+    /// A pool of splits shared with other subtasks, and this subtask's index in it.
     Shared(Arc<SplitPool>, usize),
 }
 
@@ -127,49 +135,50 @@ impl Default for TaskSplits {
     }
 }
 
-/// What a task is told.
+/// A command to a running task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TaskCommand {
-    /// To a source: send this barrier; to others: it is on its way. Epochs rise.
+    /// A source emits this barrier. Other tasks learn that it is coming. Checkpoint numbers
+    /// increase.
     Checkpoint(Epoch),
-    /// To a source: end where it is, as if there were no more rows.
+    /// A source stops at its current position, as if its input had ended.
     End,
     /// Stop at once, without a snapshot.
     Cancel,
 }
 
-/// What a task has to say.
+/// A report from a running task.
 #[derive(Debug)]
 pub enum TaskEvent {
-    /// The barrier has passed; this is the task's state at it.
+    /// The task has processed a barrier.
     Snapshot {
-        /// The checkpoint.
+        /// The checkpoint number.
         epoch: Epoch,
         /// The state, split positions included.
         snapshot: TaskSnapshot,
-        /// What the sink's writer made ready.
+        /// The output that the sink has prepared for commit.
         committables: Vec<Committable>,
     },
-    /// No further row makes a difference to what the task hands on. Said once.
+    /// No further input can change the task's output. Sent at most once.
     Satisfied,
-    /// The input has ended and everything has been handed on. This is the task's last word; it
-    /// stands in for a snapshot of every later epoch.
+    /// The input has ended and all output was sent. This is the task's last event, and it serves as
+    /// its snapshot for every later checkpoint.
     Finished {
         /// The state at the end, split positions included.
         snapshot: TaskSnapshot,
-        /// What the sink's writer made ready since its last barrier.
+        /// The output that the sink has prepared for commit since its last barrier.
         committables: Vec<Committable>,
     },
-    /// The task has failed or was cancelled. This is its last word.
+    /// The task failed or was cancelled. This is its last event.
     Failed(Error),
 }
 
-/// Takes rows for the client that runs a query.
+/// Receives the result rows for the client that runs a query.
 #[async_trait]
 pub trait ClientSink: Send {
-    /// Hands rows on, waiting while the client is behind.
+    /// Sends a batch, waiting while the client is behind.
     ///
     /// # Errors
-    /// `Closed` where the client is gone.
+    /// `Closed` if the client is gone.
     async fn send(&mut self, batch: Batch) -> Result<()>;
 }

@@ -1,4 +1,4 @@
-//! Where a task's rows go: over its edges, into a table, or to a client.
+//! The output of a task: outgoing edges, a table or the client.
 
 use arrow::array::Array;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
@@ -12,14 +12,14 @@ use crate::memory::Holding;
 use crate::time::{Instant, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// Writes into a table and keeps nulls out of its NOT NULL columns.
+/// Writes to a table and enforces its `NOT NULL` constraints.
 pub(crate) struct TableWriter {
     table: String,
     writer: Box<dyn SinkWriter>,
-    /// Index and name of the columns that take no nulls.
+    /// The index and name of each `NOT NULL` column.
     not_null: Vec<(usize, String)>,
     watermark: Watermark,
-    /// Whether nothing comes for now: then the watermark tells nothing about time.
+    /// Whether the input is idle, in which case the watermark is not reported to the sink.
     is_idle: bool,
 }
 
@@ -57,7 +57,7 @@ impl TableWriter {
     }
 }
 
-/// Writes a row for a message, with the beginning of each value.
+/// Formats a row for an error message, truncating long values.
 fn row_text(batch: &Batch, row: usize) -> String {
     let options = FormatOptions::new().with_null("NULL");
     let value = |column| {
@@ -73,7 +73,7 @@ fn row_text(batch: &Batch, row: usize) -> String {
         .join(", ")
 }
 
-/// The end of a task's chain.
+/// The destination of the rows that a task's chain emits.
 pub(crate) enum Outlet {
     /// To other tasks; without edges rows are dropped.
     Edges(Vec<EdgeWriter>),
@@ -84,13 +84,13 @@ pub(crate) enum Outlet {
 }
 
 impl Outlet {
-    /// Opens the end of the chain of a task of `stage`.
+    /// Opens the output of a task of `stage`.
     pub(crate) async fn open(task: &mut Task, stage: &Stage) -> Result<Self> {
         let Some(spec) = &stage.sink else {
             let (outputs, graph) = (std::mem::take(&mut task.outputs), &task.graph);
             let edges = outputs.into_iter().map(|channels| {
                 let edge = &graph.edges[channels.edge];
-                // Other operators leave rows out before they hash them.
+                // Other operators drop rows before they hash them.
                 let first = graph.stage(edge.to).chain.first().map(|operator| &operator.spec);
                 let wants_hashes = matches!(first, Some(OperatorSpec::GroupAggregate(_)));
                 EdgeWriter::new(edge, channels, graph.settings.key_groups, wants_hashes)
@@ -103,7 +103,7 @@ impl Outlet {
                 let attempt =
                     format!("{}-{}-{}-{}", task.job, task.generation, task.attempt, stage.id);
                 let mut writer = sink.writer(task.id.subtask, &attempt).await?;
-                // A quarter of the budget, should all subtasks be on this worker.
+                // A quarter of the budget, assuming that all subtasks are on this worker.
                 writer.limit_memory(task.memory.limit_bytes() / 4 / stage.parallelism);
                 Ok(Self::Table(TableWriter::new(spec, writer)))
             }
@@ -116,7 +116,7 @@ impl Outlet {
         }
     }
 
-    /// Hands on what the chain has emitted.
+    /// Writes a batch that the chain has emitted.
     pub(crate) async fn write(&mut self, batch: Batch, now: Instant) -> Result<()> {
         match self {
             Self::Table(table) => table.write(batch).await,
@@ -140,7 +140,7 @@ impl Outlet {
         Ok(())
     }
 
-    /// Sends what waits on the edges; see [`FlushWhen`].
+    /// Sends the rows buffered on the edges; see [`FlushWhen`].
     pub(crate) async fn flush(&mut self, when: FlushWhen) -> Result<()> {
         for edge in self.edges() {
             edge.flush(when).await?;
@@ -148,7 +148,7 @@ impl Outlet {
         Ok(())
     }
 
-    /// Shows what a table's sink has gathered, since nothing more comes for now.
+    /// Flushes a table sink because the input has paused.
     pub(crate) async fn show(&mut self) -> Result<()> {
         match self {
             Self::Table(table) => table.writer.flush().await,
@@ -166,7 +166,7 @@ impl Outlet {
         Ok(())
     }
 
-    /// Passes a barrier on and returns what the sink has made ready for its checkpoint.
+    /// Forwards a barrier and returns the sink's committables for its checkpoint.
     pub(crate) async fn barrier(&mut self, epoch: Epoch) -> Result<Vec<Committable>> {
         for edge in self.edges() {
             edge.broadcast(&Control::Barrier(epoch)).await?;
@@ -174,7 +174,7 @@ impl Outlet {
         self.prepare(epoch).await
     }
 
-    /// Says that nothing follows and returns what the sink has made ready since the last barrier.
+    /// Signals the end of the stream and returns the sink's committables since the last barrier.
     pub(crate) async fn end(&mut self, epoch: Epoch) -> Result<Vec<Committable>> {
         for edge in self.edges() {
             edge.broadcast(&Control::End).await?;
@@ -185,7 +185,7 @@ impl Outlet {
         self.prepare(epoch).await
     }
 
-    /// Returns since when something waits to be sent.
+    /// Returns when the oldest unsent data was buffered.
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
         match self {
             Self::Edges(edges) => edges.iter().filter_map(EdgeWriter::waiting_since).min(),
@@ -193,8 +193,7 @@ impl Outlet {
         }
     }
 
-    /// Returns an estimate of the bytes that wait here to be sent or written, and what they are
-    /// called.
+    /// Returns an estimate of the memory of the buffered output.
     pub(crate) fn memory(&self) -> Holding {
         match self {
             Self::Edges(edges) => ("Exchange", edges.iter().map(EdgeWriter::memory_bytes).sum()),

@@ -1,7 +1,8 @@
 //! The canonical form of expressions, types and constants, from which operator ids are hashed.
 //!
 //! Checkpoints depend on every character written here. Nothing comes from a `Display` or `Debug`
-//! implementation of DataFusion or Arrow, or from the wording of our messages, so these may change freely.
+//! implementation of DataFusion or Arrow, or from the wording of our messages, so these may change
+//! freely.
 
 use std::fmt::Write as _;
 

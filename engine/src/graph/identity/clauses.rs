@@ -6,10 +6,10 @@ use crate::graph::explain::{list, names};
 use crate::graph::{AggregateCall, OperatorSpec};
 use crate::wording::with_sql_types;
 
-/// A part of a query.
+/// The SQL clauses that a stateful operator comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Clauses {
-    /// What it is called, such as `GROUP BY customer`.
+    /// A name for the operator, such as `GROUP BY customer`.
     pub title: String,
     /// The name and the text of each clause that its state depends on.
     pub parts: Vec<(&'static str, String)>,

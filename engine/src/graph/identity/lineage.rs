@@ -1,8 +1,9 @@
-//! What the stateless operators between two checkpointed nodes do to rows.
+//! Column lineage through the stateless operators between two checkpointed nodes.
 //!
-//! DataFusion names a computed column by printing its expression. Lineage replaces such names by a digest of
-//! how the column is computed from the columns of the nearest source or stateful operator upstream. It does not
-//! depend on aliases, or on how the work is divided among projections.
+//! DataFusion names a computed column by printing its expression. Lineage replaces such names with
+//! a digest of how the column is computed from the columns of the nearest source or stateful
+//! operator upstream. The digest does not depend on aliases, or on how the work is divided among
+//! projections.
 
 use std::sync::Arc;
 
@@ -25,8 +26,8 @@ use crate::graph::{
 pub struct Lineage {
     /// The index of that source or operator.
     pub root: usize,
-    /// Whether it retracts rows, or reads a changelog. A retraction finds its row only if it is filtered and
-    /// projected in the same way as the row was.
+    /// Whether it retracts rows, or reads a changelog. A retraction finds its row only if it is
+    /// filtered and projected in the same way as the row was.
     pub retracts: bool,
     /// How each column is computed.
     pub columns: Vec<Term>,
@@ -77,7 +78,7 @@ pub fn lineages(nodes: &[Node<'_>]) -> Vec<Vec<Vec<Lineage>>> {
     inputs
 }
 
-/// Tells whether an operator's input are the lines of a changelog, some of which retract others.
+/// Returns whether an operator reads changelog records, some of which retract others.
 fn reads_changelog(spec: &OperatorSpec) -> bool {
     fn weighs(expr: &PhysicalExprRef) -> bool {
         expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.name() == CHANGE_WEIGHT)
@@ -138,7 +139,7 @@ fn of_stateful(root: usize, operator: &OperatorNode, ports: &[Vec<Lineage>]) -> 
     Lineage { root, retracts, columns: columns.collect(), conditions: Vec::new() }
 }
 
-/// Tells whether a stateful operator emits retractions.
+/// Returns whether a stateful operator emits retractions.
 fn retracts(spec: &OperatorSpec, ports: &[Vec<Lineage>]) -> bool {
     match spec {
         OperatorSpec::GroupAggregate(spec) => spec.emit == Emit::Changes,

@@ -1,8 +1,9 @@
-//! Operator ids: the names under which checkpoints hold state.
+//! Operator ids, under which checkpoints store state.
 //!
-//! An id is a hash of an operator's [signature](super::Spec::signature) and of the sources and stateful operators that
-//! feed it, so stateless operators may change in between. Nodes with equal hashes are told apart by the tables that they
-//! feed, and then by everything that feeds them, but never by their order: two INSERTs that change places keep their state.
+//! An id is a hash of an operator's [signature](super::Spec::signature) and of the sources and
+//! stateful operators that feed it, so the stateless operators in between may change. Nodes with
+//! equal hashes are distinguished by the tables that they feed, and then by everything that feeds
+//! them, but never by their order: two INSERTs that swap places keep their state.
 
 pub(super) mod canonical;
 pub(super) mod clauses;
@@ -35,7 +36,8 @@ pub fn structural_ids(nodes: &[Node<'_>]) -> Vec<OperatorId> {
 }
 
 impl JobGraph {
-    /// Gives every source, operator and sink its [structural id](structural_ids), before window aggregates are split.
+    /// Gives every source, operator and sink its [structural id](structural_ids), before window
+    /// aggregates are split.
     pub fn assign_ids(&mut self) {
         let mut ids = structural_ids(&self.dataflow()).into_iter();
         self.change_ids(|old| ids.next().unwrap_or(old));
@@ -53,8 +55,8 @@ impl JobGraph {
         self
     }
 
-    /// Takes over the ids of `running`, which is the same query at another parallelism. A restored job runs under the ids of
-    /// its checkpoint, which may be those of an earlier release.
+    /// Takes over the ids of `running`, which is the same query at another parallelism. A restored
+    /// job runs under the ids of its checkpoint, which may be those of an earlier release.
     #[must_use]
     pub fn with_ids_of(self, running: &Self) -> Self {
         let nodes = running.dataflow();
@@ -71,7 +73,8 @@ impl JobGraph {
     }
 }
 
-/// Computes ids from a signature for each node. The ids of 0.1.0 are computed by it too, so it is frozen.
+/// Computes ids from a signature for each node. The ids of 0.1.0 are computed by it too, so it is
+/// frozen.
 pub(crate) fn ids_of(nodes: &[Node<'_>], signatures: &[String]) -> Vec<OperatorId> {
     let mut own: Vec<u64> = Vec::with_capacity(nodes.len());
     let mut with_input: Vec<u64> = Vec::with_capacity(nodes.len());
@@ -89,7 +92,7 @@ pub(crate) fn ids_of(nodes: &[Node<'_>], signatures: &[String]) -> Vec<OperatorI
     };
     let distinct = disambiguate(&own, fed);
     let distinct = disambiguate(&distinct, |it| hash_of("", [distinct[it], with_input[it]]));
-    // Nodes that are still equal do the same to the same rows.
+    // Nodes that are still equal apply the same operation to the same rows.
     let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
     let numbered = distinct.into_iter().map(|id| {
         let count = seen.entry(id).or_insert(0);

@@ -1,4 +1,8 @@
-//! The operators that there are: each is a file here, which says all that others know of it, and a line below.
+//! The specs of all operators, in the same families as their implementations in
+//! [`crate::operator`].
+//!
+//! To add an operator, implement [`Spec`] in a file of its family and add a line to `operators!`
+//! below.
 
 mod aggregate;
 mod join;
@@ -38,30 +42,36 @@ use super::fields::{Fields, Reader, Value, unknown};
 use super::{Facts, OperatorNode, WindowSpec};
 use crate::Result;
 
-/// What is known of an operator before it runs. No method has a default, so that forgetting one does not compile.
+/// The plan-time description of an operator: its properties, validation, EXPLAIN text and identity.
+///
+/// No method has a default, so that omitting one does not compile.
 pub trait Spec {
-    /// Returns what holds of it.
+    /// Returns the operator's static properties.
     fn facts(&self) -> Facts;
 
-    /// Checks it against the columns of its node, which has as many inputs as it needs. The methods below rely on it.
+    /// Validates the spec against the schemas of `node`, whose number of inputs is already checked.
+    /// The methods below may assume a valid spec.
     ///
     /// # Errors
-    /// `Invalid` with what does not fit.
+    /// `Invalid` with the mismatch.
     fn check(&self, node: &OperatorNode) -> Result<()>;
 
-    /// Says what it does, as EXPLAIN does behind its name.
+    /// Returns the text that EXPLAIN shows after the operator's name.
     fn explain(&self, inputs: &[SchemaRef]) -> String;
 
-    /// Returns the strings that its id is hashed from: everything that its state depends on, and nothing else.
+    /// Returns the strings that its id is hashed from: everything that its state depends on, and
+    /// nothing else.
     ///
-    /// They must stay the same in every release, so they use the canonical form of expressions and types, never the
-    /// wording of EXPLAIN. Columns are referred to by their names in `inputs`, which are digests of their lineage.
+    /// They must stay the same in every release, so they use the canonical form of expressions and
+    /// types, never the wording of EXPLAIN. Columns are referred to by their names in `inputs`,
+    /// which are digests of their lineage.
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String>;
 }
 
 macro_rules! operators {
     ($($(#[$doc:meta])* $name:ident($spec:ty),)*) => {
-        /// What an operator does. Expressions and column indices refer to its input's columns.
+        /// The kind and parameters of an operator. Expressions and column indices refer to its
+        /// input.
         #[derive(Debug, Clone, PartialEq)]
         pub enum OperatorSpec {
             $($(#[$doc])* $name($spec),)*
@@ -97,44 +107,45 @@ macro_rules! operators {
 operators! {
     /// Computes one output column per expression.
     Project(ProjectSpec),
-    /// Keeps the rows for which the expression is true.
+    /// Keeps the rows that satisfy a predicate.
     Filter(FilterSpec),
-    /// Repeats each row for the elements of its arrays.
+    /// Emits one row for each element of a row's arrays.
     Unnest(UnnestSpec),
-    /// Makes insertions of changes, with their kind as a first column.
+    /// Converts changes to insertions, with the row kind as the first column.
     ChangelogEncode(ChangelogEncodeSpec),
-    /// Appends values to each row, with which it is also taken back.
+    /// Appends non-deterministic values to each row, and repeats them when the row is retracted.
     Materialize(MaterializeSpec),
     /// Appends `window_start`, `window_end` and `window_time`, once per window of the row.
     WindowAssign(WindowSpec),
-    /// Appends the window's columns to the rows of sessions once these are over.
+    /// Appends the window columns to the rows of a session once it closes.
     SessionAssign(SessionAssignSpec),
-    /// Does so with the rows that stand after the lines of a changelog.
+    /// Like `SessionAssign`, for the rows that remain after applying changelog records.
     ChangelogSession(ChangelogSessionSpec),
     /// Aggregates per window and key, and emits a window when the watermark passes its end.
     WindowAggregate(WindowAggregateSpec),
-    /// Aggregates slices of windows before the exchange, and keeps nothing over a barrier.
+    /// Pre-aggregates window slices before the exchange. It has no checkpointed state.
     LocalWindowAggregate(LocalWindowAggregateSpec),
-    /// Puts these together after the exchange.
+    /// Merges the partial aggregates after the exchange.
     FinalWindowAggregate(FinalWindowAggregateSpec),
-    /// Aggregates per key without end, and emits changes.
+    /// Aggregates per key without a window, and emits changes.
     GroupAggregate(GroupAggregateSpec),
     /// Joins rows of the same window.
     WindowJoin(WindowJoinSpec),
     /// Joins append-only streams whose event times lie within an interval.
     IntervalJoin(IntervalJoinSpec),
-    /// Joins streams whose rows are kept for ever, and emits changes.
+    /// Joins streams without a time bound, and emits changes. Flink calls this a regular join.
     ChangelogJoin(ChangelogJoinSpec),
-    /// Joins a stream (port 0) with a bounded table (port 1), which is read to its end first.
+    /// Joins a stream (port 0) with a bounded table (port 1), which is read completely first.
     LookupJoin(LookupJoinSpec),
-    /// Computes functions OVER the rows of each key, and emits changes.
+    /// Computes `OVER` functions with any frame, and emits changes.
     OverAggregate(OverAggregateSpec),
-    /// Computes functions OVER the rows before each row of an append-only stream, and emits each once.
+    /// Computes `OVER` functions over the preceding rows of an append-only stream, and emits each
+    /// row once.
     RunningAggregate(RunningAggregateSpec),
-    /// Passes on the first rows of each key, and emits changes.
+    /// Emits the first N rows of each key, as changes.
     TopN(TopNSpec),
-    /// Passes on the first rows of an append-only stream, in one subtask.
+    /// Emits the first rows of an append-only stream, in one subtask.
     Limit(LimitSpec),
-    /// Emits the rows of an append-only stream in order once it has ended, in one subtask.
+    /// Sorts a bounded append-only stream, in one subtask.
     Sort(SortSpec),
 }

@@ -184,7 +184,7 @@ fn logic(case: &CaseExpr) -> Option<Arc<dyn PhysicalExpr>> {
         return None;
     };
     let [(when, then)] = arms else {
-        // What decides is looked for in each part before all of them are joined.
+        // Each operand is tested for the deciding value before they are combined.
         let is_chain = other.downcast_ref::<BinaryExpr>().is_some_and(|chain| {
             matches!(chain.op(), Operator::And | Operator::Or)
                 && arms.iter().all(|(_, then)| truth(then) == Some(*chain.op() == Operator::Or))

@@ -1,7 +1,9 @@
-//! The operator ids of release 0.1.0, which hashed column names and expressions as they were printed.
+//! The operator ids of release 0.1.0, which hashed column names and expressions as they were
+//! printed.
 //!
-//! This is a frozen copy. It shares no wording with messages or EXPLAIN, and must not be tidied in any way that changes
-//! its output. It still depends on DataFusion's printing, so `tests/compat/operator-ids.sql` pins the results.
+//! This is a frozen copy. It shares no wording with messages or EXPLAIN, and must not be tidied in
+//! any way that changes its output. It still depends on DataFusion's printing, so
+//! `tests/compat/operator-ids.sql` pins the results.
 
 pub(super) mod expressions;
 pub(super) mod values;
@@ -25,8 +27,8 @@ const EARLIER_CALLS_MAX: u64 = 10_000;
 
 /// Computes the id that 0.1.0 gave to each node.
 ///
-/// The names of columns with RANDOM or UUID had a number that counted such calls in the whole process. The count is
-/// chosen for which most ids are among the `stored` ones.
+/// The names of columns with RANDOM or UUID had a number that counted such calls in the whole
+/// process. The count is chosen for which most ids are among the `stored` ones.
 #[must_use]
 pub fn ids(nodes: &[Node<'_>], stored: &BTreeSet<OperatorId>) -> Vec<OperatorId> {
     let signatures = signatures(nodes);

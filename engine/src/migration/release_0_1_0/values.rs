@@ -1,4 +1,5 @@
-//! Types, constants and generated column names as 0.1.0 printed them. Frozen: ids are hashed from this text.
+//! Types, constants and generated column names as 0.1.0 printed them. Frozen: ids are hashed from
+//! this text.
 
 use arrow::array::types::IntervalMonthDayNano;
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};

@@ -20,8 +20,8 @@ type Print<'a> = &'a dyn Fn(&PhysicalExprRef) -> String;
 
 /// Computes the id that the single-node release gave to each checkpointed node.
 ///
-/// Today's plan of a query may differ from that release's in ways that leave the state as it is. Each such plan is
-/// tried, and the one whose id is among the `stored` ones counts.
+/// Today's plan of a query may differ from that release's in ways that leave the state as it is.
+/// Each such plan is tried, and the one whose id is among the `stored` ones counts.
 #[must_use]
 pub fn ids(nodes: &[Node<'_>], stored: &BTreeSet<OperatorId>) -> Vec<OperatorId> {
     let mut ids = Vec::with_capacity(nodes.len());

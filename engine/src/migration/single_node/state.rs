@@ -1,7 +1,8 @@
 //! Converts operator states from version 1 to 2.
 //!
-//! Version 1 held a sum in the type of its argument, and one watermark for each subtask. Version 2 holds sums in wider
-//! types, sums of floats exactly where rows can be retracted, and a watermark for each range of key groups.
+//! Version 1 held a sum in the type of its argument, and one watermark for each subtask. Version 2
+//! holds sums in wider types, sums of floats exactly where rows can be retracted, and a watermark
+//! for each range of key groups.
 
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ use crate::graph::{AggregateCall, ChangelogMode, OperatorSpec};
 use crate::migration::Upgrader;
 use crate::operator::exact_sum_bytes;
 
-/// Columns before the keys: a group's row count and whether it was emitted, or a slice's start and end.
+/// Columns before the keys: a group's row count and whether it was emitted, or a slice's start and
+/// end.
 const LEADING_COLUMNS: usize = 2;
 /// Decimals of more digits were averaged by DataFusion's accumulator.
 const AVERAGED_DIGITS_MAX: u8 = 25;
@@ -81,7 +83,8 @@ pub(in crate::migration) fn upgrade_slices(
     columns.finish()
 }
 
-/// Makes each subtask's watermark hold for all key groups. They differ only for processing time, where no row is late.
+/// Makes each subtask's watermark hold for all key groups. They differ only for processing time,
+/// where no row is late.
 pub(in crate::migration) fn upgrade_watermarks(
     upgrader: &Upgrader,
     rows: &RecordBatch,
@@ -135,7 +138,8 @@ impl<'a> Columns<'a> {
         self.narrow(keys.iter().map(|key| input.field(*key).data_type().clone()).collect())
     }
 
-    /// Keeps one column for each type. A BIGINT that is a narrower integer today is cast, and keeps its hash.
+    /// Keeps one column for each type. A BIGINT that is a narrower integer today is cast, and keeps
+    /// its hash.
     fn narrow(&mut self, types: Vec<DataType>) -> Result<()> {
         let options = CastOptions { safe: false, ..CastOptions::default() };
         for (column, kind) in self.take(types.len())?.iter().zip(types) {
@@ -154,8 +158,8 @@ impl<'a> Columns<'a> {
         Ok(())
     }
 
-    /// Replaces a sum and a count by an exact sum, an exact sum of squares, and the counts of finite values, positive
-    /// infinities, negative infinities and NaNs.
+    /// Replaces a sum and a count by an exact sum, an exact sum of squares, and the counts of
+    /// finite values, positive infinities, negative infinities and NaNs.
     fn make_sum_exact(&mut self) -> Result<()> {
         let old = self.take(2)?;
         let (Some(sums), Some(counts)) =

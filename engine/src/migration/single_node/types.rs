@@ -13,8 +13,8 @@ use crate::function::Arithmetic;
 use crate::graph::{Emit, OperatorNode, OperatorSpec};
 use crate::migration::release_0_1_0::expressions::of_expr;
 
-/// Rewrites an expression as it was planned when every integer literal was a BIGINT: `CAST(i AS BIGINT) + 1` for today's
-/// `CAST(i + 1 AS BIGINT)`. The result is only printed.
+/// Rewrites an expression as it was planned when every integer literal was a BIGINT: `CAST(i AS
+/// BIGINT) + 1` for today's `CAST(i + 1 AS BIGINT)`. The result is only printed.
 pub(super) fn with_bigint_literals(expr: &PhysicalExprRef, rows: &Schema) -> PhysicalExprRef {
     widen(expr, rows).expr
 }
@@ -71,8 +71,9 @@ fn widen(expr: &PhysicalExprRef, rows: &Schema) -> Earlier {
     Earlier { expr: rebuilt.unwrap_or(expr), is_narrow, was_bigint }
 }
 
-/// Tells whether an operator computes a decimal quotient or a changing decimal average. These were truncated and are
-/// rounded now, so an aggregate downstream holds values that today's retractions would not match.
+/// Returns whether an operator computes a decimal quotient or a changing decimal average. These
+/// were truncated and are rounded now, so an aggregate downstream holds values that today's
+/// retractions would not match.
 pub(super) fn rounds_differently(operator: &OperatorNode) -> bool {
     fn divides(expr: &PhysicalExprRef, rows: &Schema) -> bool {
         let written = of_expr(expr).unwrap_or_else(|| Arc::clone(expr));

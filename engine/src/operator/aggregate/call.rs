@@ -15,12 +15,12 @@ use crate::operator::window::slicing::RowSelection;
 use crate::wording::aggregate_sql;
 use crate::{Error, Result};
 
-/// An aggregate function with its arguments, ready to be computed.
+/// An aggregate call, prepared for evaluation.
 pub(crate) struct Aggregate {
     function: Arc<AggregateFunctionExpr>,
     /// Arguments, then the expressions of ORDER BY: what accumulators expect.
     args: Vec<Arc<dyn PhysicalExpr>>,
-    /// The values of arguments that are the same for all rows, as in COUNT(*), made once.
+    /// Precomputed arrays for constant arguments, as in `COUNT(*)`.
     constants: Vec<Option<ArrayRef>>,
     filter: Option<Arc<dyn PhysicalExpr>>,
     /// The columns of its state.
@@ -53,7 +53,7 @@ impl Aggregate {
     /// Prepares a call over rows of `input`.
     ///
     /// # Errors
-    /// `Compute` where the function does not take these arguments.
+    /// `Compute` if the function does not take these arguments.
     pub(crate) fn new(call: &AggregateCall, input: &SchemaRef) -> Result<Self> {
         let failed = |error| Error::compute(format!("prepare {}", call.output.name()), error);
         // COUNT without arguments counts rows, and a builder wants an argument.
@@ -101,7 +101,7 @@ impl Aggregate {
             .collect()
     }
 
-    /// Tells whether its state is the number of rows: COUNT(*).
+    /// Returns whether this is `COUNT(*)`, whose state is the row count.
     pub(crate) fn counts_rows(&self) -> bool {
         let is_present = |value: &Option<ArrayRef>| {
             value.as_ref().is_some_and(|values| values.logical_null_count() == 0)
@@ -112,8 +112,8 @@ impl Aggregate {
             && self.constants.iter().all(is_present)
     }
 
-    /// Tells whether its accumulators can be evaluated repeatedly at little cost, keep their rows when
-    /// their state is taken, and can retract any row without a trace.
+    /// Returns whether its accumulators are cheap to evaluate repeatedly, are not consumed when
+    /// their state is read, and retract exactly.
     pub(crate) fn is_incremental(&self) -> bool {
         matches!(self.function.fun().name(), "median" | "percentile_cont")
     }
@@ -128,23 +128,23 @@ impl Aggregate {
         &self.state
     }
 
-    /// Makes an accumulator of one group.
+    /// Creates an accumulator of one group.
     pub(crate) fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
         self.function.create_accumulator().map_err(|error| self.failed(error))
     }
 
-    /// Tells whether there is an accumulator of many groups, or one for each.
+    /// Returns whether the function has a native `GroupsAccumulator`.
     pub(crate) fn has_groups_accumulator(&self) -> bool {
         self.function.groups_accumulator_supported()
     }
 
-    /// Returns how many times what it says its accumulator of many groups may hold. That of LISTAGG
-    /// counts the texts, and not the room that they grow in.
+    /// Returns the factor by which its `GroupsAccumulator` may under-report memory. That of
+    /// `LISTAGG` counts string lengths, not capacities.
     pub(crate) fn slack(&self) -> usize {
         if self.function.fun().name() == "string_agg" { 2 } else { 1 }
     }
 
-    /// Makes an accumulator of many groups.
+    /// Creates an accumulator of many groups.
     pub(crate) fn groups_accumulator(&self) -> Result<Box<dyn GroupsAccumulator>> {
         if self.has_groups_accumulator() {
             self.function.create_groups_accumulator().map_err(|error| self.failed(error))
@@ -163,7 +163,7 @@ impl Aggregate {
     }
 }
 
-/// Returns as many values of a literal as a batch has rows, or `None` for other expressions.
+/// Expands a literal to a full batch of values; `None` for other expressions.
 fn constant(expr: &Arc<dyn PhysicalExpr>) -> datafusion::error::Result<Option<ArrayRef>> {
     let literal = expr.downcast_ref::<Literal>();
     literal.map(|literal| literal.value().to_array_of_size(TARGET_BATCH_ROWS)).transpose()

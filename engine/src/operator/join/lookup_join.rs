@@ -1,4 +1,4 @@
-//! A stream joined with a bounded table that is read to its end first.
+//! `LookupJoin`: a stream joined with a bounded table.
 
 use std::sync::Arc;
 
@@ -25,10 +25,11 @@ const STREAM: usize = 0;
 const TABLE: usize = LOOKUP_TABLE;
 const VERSION: u16 = 1;
 
-/// Joins each row of port 0 with the rows of port 1, which every subtask gets all of and which
-/// ends before the first row of port 0 is taken.
+/// Joins each row of port 0 with the table on port 1. The table is broadcast to every subtask and
+/// read completely before the first row of port 0.
 ///
-/// The table is the same in all subtasks; the first one writes it into checkpoints.
+/// State, written only by subtask 0: the list `table` with the table's rows, and the list
+/// `complete`, which has one row once the table has ended. Both have version 1.
 #[derive(Debug)]
 pub(crate) struct LookupJoin {
     shape: JoinShape,
@@ -46,15 +47,15 @@ pub(crate) struct LookupJoin {
 struct Probing {
     batch: Batch,
     hashes: Vec<u64>,
-    /// Which rows have no null in their keys.
+    /// Which rows have no NULL key.
     valid: Option<NullBuffer>,
-    /// Which have found a partner, where that counts.
+    /// Which rows have matched; empty for an inner join.
     found: Vec<bool>,
     cursor: Cursor,
 }
 
 impl LookupJoin {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
     /// `Invalid` unless the join is inner or left.
@@ -83,7 +84,7 @@ impl LookupJoin {
     }
 
     fn add(&mut self, rows: &RecordBatch) -> Result<()> {
-        // A null key equals nothing, so its row is never found.
+        // A NULL key never matches.
         let Some(valid) = without_nulls(rows, self.keys[TABLE].iter().copied()) else {
             return self.table.push(rows, &hash_keys(rows, &self.keys[TABLE])?);
         };
@@ -139,7 +140,7 @@ impl LookupJoin {
     }
 }
 
-/// Returns the weights of these rows of a batch; `None` where it only inserts.
+/// Returns the weights of `rows`; `None` if the batch has none.
 fn weights_at(batch: &Batch, rows: &[u32]) -> Result<Option<Int8Array>> {
     let Some(weights) = batch.weights() else { return Ok(None) };
     let rows = UInt32Array::from_iter_values(rows.iter().copied());
@@ -167,8 +168,8 @@ impl Operator for LookupJoin {
             return Err(Error::Internal("the table of a lookup join takes rows back".to_owned()));
         }
         if self.is_complete {
-            // After a restore the table's source may begin anew at the barrier, which it sent
-            // before its last rows: these are in the table already.
+            // After a restore, the table's source may resume from a barrier that it sent before its
+            // last rows. Those rows are already in the table.
             return Ok(());
         }
         self.add(batch.rows())
@@ -204,7 +205,7 @@ impl Operator for LookupJoin {
             self.lists.write(self.table.saved, rows, None, writer)?;
         }
         if self.is_complete {
-            // One row says that the table has ended, since an empty table leaves nothing behind.
+            // A marker row is needed because an empty table writes nothing.
             let marker = Arc::new(BooleanArray::from(vec![true])) as _;
             let marker = RecordBatch::try_from_iter([("complete", marker)])
                 .map_err(|error| Error::compute("write the table of a lookup join", error))?;

@@ -1,9 +1,13 @@
-//! What the joins share.
+//! The four joins, and the code that they share.
 //!
-//! Rows that wait for partners lie in columnar [tables](table::Table), found by the hash of their
-//! keys. A batch probes tables for candidate [pairs](pairs::Pairs); the [shape](shape::JoinShape)
-//! of the join says which of them hold, and puts the output together from both sides' columns.
-//! Rows that may be taken back are [counted](counted::CountedRows) instead.
+//! Each input's rows are stored in [`store`]: in columnar [tables](store::table::Table) indexed by
+//! key hash or, if they can be retracted, as [counted](store::counted::CountedRows) distinct rows.
+//! In [`probe`], a batch probes the other input for candidate [pairs](probe::pairs::Pairs), and the
+//! join's [shape](probe::shape::JoinShape) verifies them and builds the output.
+//!
+//! A *side* is an input: 0 is left and 1 is right. A side is *tracked* if the join type needs to
+//! know which of its rows have a match. A row is emitted *alone* if it is not part of a pair:
+//! padded with NULL in an outer join, or by itself in a semi, anti or mark join.
 
 pub(super) mod changelog_join;
 pub(super) mod interval_join;

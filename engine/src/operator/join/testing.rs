@@ -1,4 +1,4 @@
-//! Joins under test, held against DataFusion's batch join.
+//! Test support that compares the joins with DataFusion's batch join.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNullExpr, lit};
 use datafusion::physical_expr::{PhysicalExpr, conjunction};
 
-/// Makes the condition `left > right` of two columns.
+/// Creates the predicate `left > right` over two columns.
 pub(crate) fn greater(
     left: &str,
     left_at: usize,
@@ -18,7 +18,8 @@ pub(crate) fn greater(
     Arc::new(BinaryExpr::new(left, Operator::Gt, right))
 }
 
-/// Makes the predicate of NOT IN over pairs of columns: `(a = b AND …) IS NOT FALSE`, or `… IS NULL`.
+/// Creates the predicate of NOT IN over pairs of columns: `(a = b AND …) IS NOT FALSE`, or `… IS
+/// NULL`.
 pub(crate) fn may_equal(columns: &[(usize, usize)], is_null: bool) -> Arc<dyn PhysicalExpr> {
     let equal = |(left, right): &(usize, usize)| -> Arc<dyn PhysicalExpr> {
         let [left, right] = [left, right].map(|at| Arc::new(Column::new("c", *at)));
@@ -125,14 +126,14 @@ pub(crate) mod compare {
             cuts.windows(2).map(|cut| rows.slice(cut[0], cut[1] - cut[0])).collect()
         }
 
-        /// Compares what has come out with what DataFusion says of `l` and `r`.
+        /// Compares the output with DataFusion's join of `l` and `r`.
         pub(crate) async fn check(&self, test: &mut Harness, join_type: JoinType, condition: &str) {
             let mut found = test.lines();
             found.sort();
             assert_eq!(found, self.expected(join_type, condition).await, "{join_type} {condition}");
         }
 
-        /// Returns what DataFusion says of `l` and `r`, sorted.
+        /// Returns DataFusion's join of `l` and `r`, sorted.
         pub(crate) async fn expected(&self, join_type: JoinType, condition: &str) -> Vec<String> {
             let context = SessionContext::new();
             context.register_batch("l", self.sides[0].clone()).unwrap();

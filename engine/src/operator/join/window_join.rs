@@ -1,4 +1,4 @@
-//! Rows of the same window, joined when the window is complete.
+//! `WindowJoin`: rows of the same window, joined when the window closes.
 
 use std::collections::BTreeMap;
 
@@ -23,17 +23,18 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Joins rows that carry the same window and equal keys. A window's rows are kept until the
-/// watermark reaches its end - 1 ms, then joined, emitted and dropped; rows that come later are
-/// late.
+/// Joins rows with the same window and equal keys. A window's rows are buffered until the watermark
+/// reaches its end - 1 ms, then joined, emitted and dropped. Rows that arrive after that are late.
 ///
-/// Rows are kept by the end of their window; that its start is equal is one more condition of
-/// the join, since windows of one end differ in their start only where they are sessions.
+/// Rows are grouped by window end. Equal window starts are an extra join key, since only sessions
+/// can share an end but not a start.
+///
+/// State: the keyed tables `left` and `right` (see [`SideWriter`]), and [`Passed`].
 #[derive(Debug)]
 pub(crate) struct WindowJoin {
     shape: JoinShape,
     keys: [Vec<usize>; 2],
-    /// The columns that a row's key group follows from: the keys or, without any, the window.
+    /// The columns that determine a row's key group: the keys or, without any, the window bounds.
     group_keys: [Vec<usize>; 2],
     ends: [TimeColumn; 2],
     unit: SharedUnit,
@@ -44,11 +45,11 @@ pub(crate) struct WindowJoin {
     firing: Firing,
     /// For NOT IN, the index by which a window is joined without forming pairs.
     counts: Option<MatchCounts>,
-    /// What `windows` holds.
+    /// The memory used by `windows`.
     held_bytes: usize,
 }
 
-/// What a window takes beside the buffers of its rows, per column and in all. With HOP there may be
+/// The overhead of a window beyond its row buffers, per column and fixed. With `HOP` there can be
 /// as many windows as rows.
 const COLUMN_BYTES: usize = 256;
 const WINDOW_BYTES: usize = 2 * size_of::<[Table; 2]>();
@@ -59,19 +60,19 @@ fn bytes_of(tables: &[Table; 2]) -> usize {
     WINDOW_BYTES + tables.iter().map(of_table).sum::<usize>()
 }
 
-/// How far the first window has been joined.
+/// The progress of joining the earliest window.
 #[derive(Debug, Default)]
 struct Firing {
-    /// Which right rows have found a partner, where that counts.
+    /// Which right rows have matched, if that side is tracked.
     marks: Vec<bool>,
-    /// The left batch at hand, how far that is, and the same of its rows.
+    /// The current left batch, the position in it, and which of its rows have matched.
     batch: usize,
     cursor: Cursor,
     found: Vec<bool>,
 }
 
 impl Firing {
-    /// Emits some more of a window; tells whether that was all.
+    /// Emits the next part of a window, and returns whether the window is finished.
     fn go_on(
         &mut self,
         shape: &JoinShape,
@@ -99,7 +100,8 @@ impl Firing {
         Ok(true)
     }
 
-    /// Does the same by counting the right rows, and emits one left batch at a time.
+    /// Like [`go_on`](Self::go_on), but counts matches instead of forming pairs. Emits one left
+    /// batch per call.
     fn count_on(
         &mut self,
         shape: &JoinShape,
@@ -120,10 +122,10 @@ impl Firing {
 }
 
 impl WindowJoin {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the join type is not supported or a window's end is no timestamp.
+    /// `Invalid` if the join type is not supported or a window end is not a timestamp.
     pub(crate) fn new(
         spec: &WindowJoinSpec,
         node: &OperatorNode,
@@ -157,7 +159,7 @@ impl WindowJoin {
         })
     }
 
-    /// Tells whether a window that ends then is over once this has passed.
+    /// Returns whether a window that ends at `end` is closed at the given watermark.
     fn is_over(&self, end: i64, passed: TimestampMs) -> bool {
         end.saturating_sub(self.unit.of_ms(1)) <= self.unit.of_ms(passed)
     }
@@ -219,7 +221,7 @@ impl Operator for WindowJoin {
         let Some(valid) = without_nulls(&rows, keys.chain([self.ends[port].column()])) else {
             return self.add(port, &rows);
         };
-        // A null equals nothing: these rows have no partner and need not wait.
+        // Rows with a NULL key never match, so they are not buffered.
         let valid = BooleanArray::new(valid.into_inner(), None);
         let (rows, alone) = split_by_mask(&rows, &valid)?;
         if self.shape.roles[port].emits_unmatched() {

@@ -1,4 +1,4 @@
-//! Rows that wait for the watermark, to go on in the order of their times.
+//! Buffers rows until the watermark passes them, and releases them in event-time order.
 
 use arrow::array::{RecordBatch, TimestampMillisecondArray};
 use arrow::compute::{
@@ -21,12 +21,14 @@ use crate::{Error, Result};
 
 const NAME: &str = "waiting";
 const VERSION: u16 = 1;
-/// Rows that are put in order at once, about.
+/// The approximate number of rows that are sorted at once.
 const SORTED_ROWS: usize = 64 << 10;
 
-/// Keeps each batch sorted by time, so that what is due of it is a slice.
+/// Keeps each batch sorted by time, so that its due rows are a prefix.
+///
+/// State: the keyed delta `waiting`, version 1, with the input columns, and the watermarks.
 pub(crate) struct TimeBuffer {
-    /// The time, and what breaks ties before the other columns do.
+    /// The time column, then the tie-breakers. Remaining ties are broken by the other columns.
     order_by: Vec<SortKey>,
     runs: Vec<Run>,
     ledger: Ledger,
@@ -48,7 +50,7 @@ impl Run {
 }
 
 impl TimeBuffer {
-    /// Makes a buffer of rows that are divided by `keys`; `None` without an order.
+    /// Creates a buffer for rows partitioned by `keys`; `None` if `order_by` is empty.
     pub(crate) fn new(
         keys: &[usize],
         order_by: &[SortKey],
@@ -65,7 +67,7 @@ impl TimeBuffer {
         })
     }
 
-    /// Keeps the rows that are in time.
+    /// Buffers the rows that are not late.
     pub(crate) fn push(&mut self, rows: &RecordBatch) -> Result<()> {
         let rows = self.lateness.admit(rows)?;
         self.hold(&rows)
@@ -87,7 +89,7 @@ impl TimeBuffer {
         Ok(())
     }
 
-    /// Takes out the next rows whose time has passed, in order. Those of one time come together.
+    /// Removes the next due rows, in order. Rows with the same time are returned together.
     pub(crate) fn next_due(&mut self) -> Result<Option<RecordBatch>> {
         let Some(first) = self.runs.iter().map(|run| run.times.value(0)).min() else {
             return Ok(None);

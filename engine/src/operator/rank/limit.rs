@@ -1,4 +1,4 @@
-//! The first rows of a stream.
+//! `Limit`: the first rows of a stream.
 
 use std::sync::Arc;
 
@@ -16,23 +16,24 @@ use crate::{Error, Result};
 const NAME: &str = "taken";
 const VERSION: u16 = 1;
 
-/// Passes on `count` rows after the first `offset` ones and drops the others. Runs in one subtask.
+/// Skips `offset` rows, emits the next `count` and drops the rest. Runs in one subtask.
 ///
-/// Once it has them all it is satisfied: nothing that is still to come makes a difference, and the
-/// sources that feed nothing else may end.
+/// It is then [satisfied](Operator::is_satisfied), and sources that feed nothing else can stop.
+///
+/// State: the list `taken`, version 1, with the number of rows consumed.
 pub(crate) struct Limit {
     spec: LimitSpec,
-    /// The rows that have come, as far as they matter.
+    /// The number of rows consumed, up to `offset + count`.
     taken: u64,
 }
 
 impl Limit {
-    /// Makes the operator.
+    /// Creates the operator.
     pub(crate) fn new(spec: LimitSpec) -> Self {
         Self { spec, taken: 0 }
     }
 
-    /// Returns the number of the first row that makes no difference.
+    /// Returns the number of input rows after which the output is complete.
     fn enough(&self) -> u64 {
         self.spec.offset.saturating_add(self.spec.count)
     }
@@ -63,7 +64,7 @@ impl Operator for Limit {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        // The bits count, not the sign.
+        // Stored as the same bits; the sign is irrelevant.
         let taken: ArrayRef = Arc::new(Int64Array::from(vec![self.taken as i64]));
         writer.list(NAME, VERSION, part(vec![taken], 1)?)
     }

@@ -1,4 +1,4 @@
-//! Rows in an order, once all are there.
+//! `Sort`: `ORDER BY` over bounded input.
 
 use std::cmp::Ordering;
 
@@ -19,12 +19,13 @@ const VERSION: u16 = 1;
 
 /// Rows of the batches that are emitted.
 const BATCH_ROWS: usize = 8192;
-/// The rows that are gathered beyond the wanted ones before these are picked.
+/// Rows that are buffered beyond the limit before the buffer is pruned.
 const SPARE_ROWS: usize = 8 * BATCH_ROWS;
 
-/// Keeps the rows until the input has ended and emits them in order, the first ones alone where no
-/// more are wanted. Rows that are alike in what they are sorted by stay in the order in which they
-/// came. Runs in one subtask.
+/// Buffers rows until the end of input and emits them in order, up to the limit. The sort is
+/// stable. Runs in one subtask.
+///
+/// State: the list `rows`, version 1, with the input columns.
 pub(crate) struct Sort {
     spec: SortSpec,
     keys: RowConverter,
@@ -33,17 +34,17 @@ pub(crate) struct Sort {
     ledger: Ledger,
 }
 
-/// A batch, and what its rows are sorted by.
+/// A batch and its encoded sort keys.
 struct Held {
     rows: RecordBatch,
     keys: Rows,
 }
 
 impl Sort {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where a type has no order.
+    /// `Invalid` if a type has no order.
     pub(crate) fn new(spec: &SortSpec, input: &arrow::datatypes::Schema) -> Result<Self> {
         let fields = spec.keys.iter().map(|key| {
             let options = SortOptions { descending: key.descending, nulls_first: key.nulls_first };
@@ -69,7 +70,7 @@ impl Sort {
         Ok(())
     }
 
-    /// Returns the places of the wanted rows, as batch and row, in order.
+    /// Returns the batch and row of each row within the limit, in order.
     fn sorted(&self) -> Vec<(usize, usize)> {
         let places = |(batch, held): (usize, &Held)| {
             (0..held.rows.num_rows()).map(move |row| (batch, row)).collect::<Vec<_>>()
@@ -90,7 +91,7 @@ impl Sort {
         places
     }
 
-    /// Takes the wanted rows out, in order.
+    /// Passes the rows within the limit to `give`, in order, and empties the buffer.
     fn take(&mut self, mut give: impl FnMut(RecordBatch) -> Result<()>) -> Result<()> {
         let places = self.sorted();
         let batches: Vec<&RecordBatch> = self.held.iter().map(|held| &held.rows).collect();
@@ -102,7 +103,7 @@ impl Sort {
         Ok(())
     }
 
-    /// Keeps the wanted rows alone, where others have gathered.
+    /// Drops the rows beyond the limit, once enough have accumulated.
     fn prune(&mut self) -> Result<()> {
         let enough = usize::try_from(self.spec.count).unwrap_or(usize::MAX);
         if self.held_rows <= enough.saturating_mul(2).saturating_add(SPARE_ROWS) {

@@ -1,4 +1,4 @@
-//! What every stateless operator has in common.
+//! Runs stateless transforms as operators.
 
 use crate::Result;
 use crate::batch::Batch;
@@ -11,7 +11,7 @@ pub(crate) trait Expansion: Send {
     /// Takes a batch and emits the first of its results.
     fn begin(&mut self, batch: Batch, out: &mut Output) -> Result<()>;
 
-    /// Emits more of them.
+    /// Emits more results of the same batch.
     fn resume(&mut self, out: &mut Output) -> Result<()>;
 }
 
@@ -25,8 +25,7 @@ impl<T: Transform> Expansion for T {
     }
 }
 
-/// Runs a [`Transform`] or an [`Expansion`] as an [`Operator`]: watermarks pass through and there is
-/// nothing to keep.
+/// Runs a [`Transform`] or an [`Expansion`] as an [`Operator`].
 pub(crate) struct TransformOperator<T>(pub(crate) T);
 
 impl<T: Expansion> Operator for TransformOperator<T> {

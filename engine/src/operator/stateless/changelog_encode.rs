@@ -1,4 +1,4 @@
-//! Changes as lines, which nothing takes back.
+//! `ChangelogEncode`: converts changes to append-only changelog records.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use crate::batch::{RowKind, row_kinds};
 use crate::operator::{Output, Transform};
 use crate::{Error, Result};
 
-/// Puts the kind of each change before its row.
+/// Prepends the row kind to each change and emits it as an insertion. It has no state.
 pub(crate) struct ChangelogEncode {
-    /// The columns that an update leaves as they are.
+    /// The upsert key, which distinguishes an update from a deletion and an insertion.
     key: Vec<usize>,
     schema: SchemaRef,
 }
 
 impl ChangelogEncode {
-    /// Makes the operator, whose output has `schema`.
+    /// Creates the operator, whose output has `schema`.
     pub(crate) fn new(key: &[usize], schema: &SchemaRef) -> Self {
         Self { key: key.to_vec(), schema: Arc::clone(schema) }
     }

@@ -1,4 +1,4 @@
-//! The rows for which a condition is true.
+//! `Filter`: the rows that satisfy a predicate.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use crate::batch::Batch;
 use crate::operator::{Output, Transform};
 use crate::{Error, Result};
 
-/// Keeps the rows for which an expression is true, with their weights. A batch of which all rows
-/// are kept is passed on untouched.
+/// Keeps the rows that satisfy a predicate, with their weights. If all do, the batch is forwarded
+/// without a copy. It has no state.
 pub(crate) struct Filter {
     predicate: Arc<dyn PhysicalExpr>,
 }
 
 impl Filter {
-    /// Makes a filter by a boolean expression.
+    /// Creates a filter by a boolean expression.
     pub(crate) fn new(predicate: &Arc<dyn PhysicalExpr>) -> Self {
         Self { predicate: Arc::clone(predicate) }
     }

@@ -1,4 +1,5 @@
-//! Values that a row gets once: the time, a random number, its place in the order of arrival.
+//! `Materialize`: fixes a row's non-deterministic values, such as the current time, a random number
+//! or its position in arrival order.
 
 use std::sync::Arc;
 
@@ -23,11 +24,16 @@ use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 const ARRIVALS: &str = "arrivals";
-/// What it takes to keep the values of a row, beside their own bytes.
+/// The overhead of storing the values of a row, in bytes.
 const VALUE_BYTES: usize = 48;
 
-/// Appends values to rows as they come, and the same ones where they are taken back. Of equal rows the one that came
-/// last goes first. A row that is taken back before it has come waits for that, and neither is emitted.
+/// Appends values to each inserted row, and the same values to its retraction. Among equal rows,
+/// the latest is retracted first. A retraction that arrives before its insertion waits for it, and
+/// neither is emitted.
+///
+/// State: the list `arrivals` with the next sequence number and, for input with retractions, the
+/// keyed delta `rows` with one row per copy: the output columns, then the weight. Both have version
+/// 1.
 pub(crate) struct Materialize {
     spec: MaterializeSpec,
     output: SchemaRef,
@@ -41,7 +47,7 @@ pub(crate) struct Materialize {
     key_group_count: u16,
 }
 
-/// The values of each copy of a row. All have come, or all are waited for.
+/// The values of each copy of a row. The copies are all insertions or all pending retractions.
 #[derive(Default)]
 struct Copies {
     weight: i8,
@@ -49,10 +55,10 @@ struct Copies {
 }
 
 impl Materialize {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` or `Compute` where rows or values cannot be kept.
+    /// `Invalid` or `Compute` if the rows or values have no row format.
     pub(crate) fn new(
         spec: &MaterializeSpec,
         node: &OperatorNode,
@@ -94,7 +100,7 @@ impl Materialize {
         Ok(ids)
     }
 
-    /// Counts a change. Returns the values of the copy that it undoes, if any.
+    /// Records a change. Returns the values of the copy that it cancels, if any.
     fn add(&mut self, id: u32, weight: i8, values: &[u8]) -> Option<Box<[u8]>> {
         let copies = &mut self.copies[id as usize];
         if let Some(undone) = copies.values.pop_if(|_| copies.weight != weight) {
@@ -109,7 +115,8 @@ impl Materialize {
         None
     }
 
-    /// Returns the changes that are emitted, and their values: `fresh` ones for those that come.
+    /// Returns the changes to emit and their values: `fresh` for insertions, stored ones for
+    /// retractions.
     fn keep(
         &mut self,
         batch: &Batch,

@@ -1,6 +1,4 @@
-//! Operators that keep no rows between batches.
-//!
-//! Only `Materialize` writes to checkpoints, and only a counter.
+//! Operators without state.
 
 pub(super) mod adapter;
 pub(super) mod changelog_encode;

@@ -1,4 +1,4 @@
-//! One output column per expression.
+//! `Project`: one output column per expression.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use crate::batch::{Batch, record_batch};
 use crate::operator::{Output, Transform};
 use crate::{Error, Result};
 
-/// Computes the columns of its output from those of its input. A plain column costs nothing.
+/// Computes output columns from input columns. A column reference is not copied. It has no state.
 pub(crate) struct Project {
     exprs: Vec<Arc<dyn PhysicalExpr>>,
     schema: SchemaRef,
 }
 
 impl Project {
-    /// Makes a projection.
+    /// Creates a projection.
     ///
     /// # Errors
     /// `Internal` unless there is one expression per column of `schema`.
@@ -40,7 +40,7 @@ impl Transform for Project {
                 .map_err(|error| Error::expression(expr, rows.schema_ref(), error))?;
             columns.push(column);
         }
-        // The count is stated, since there may be no column that would tell it.
+        // The row count is explicit because there may be no columns.
         let rows = record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
             .map_err(|error| Error::compute("put projected columns together", error))?;
         out.push(batch.with_rows(rows)?)

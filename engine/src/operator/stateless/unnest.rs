@@ -1,4 +1,4 @@
-//! Rows for the elements of arrays.
+//! `Unnest`: one row per array element.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::graph::UnnestSpec;
 use crate::operator::Output;
 use crate::{Error, Result};
 
-/// Repeats each row for the elements of its arrays, in batches of the usual length.
+/// Repeats each row for the elements of its arrays, pausing after each full batch. It has no state.
 pub(crate) struct Unnest {
     spec: UnnestSpec,
     schema: SchemaRef,
@@ -20,11 +20,11 @@ pub(crate) struct Unnest {
     rest: Option<(Batch, Element)>,
 }
 
-/// A row of the input, and a place in its arrays.
+/// An input row and an index into its arrays.
 type Element = (usize, usize);
 
 impl Unnest {
-    /// Makes the operator, whose output has `schema`.
+    /// Creates the operator, whose output has `schema`.
     pub(crate) fn new(spec: &UnnestSpec, schema: &SchemaRef) -> Self {
         Self { spec: spec.clone(), schema: Arc::clone(schema), rest: None }
     }
@@ -47,12 +47,12 @@ impl Unnest {
     }
 }
 
-/// Returns the length of a row's array, `None` where it is null.
+/// Returns the length of a row's array, `None` if it is null.
 fn length(arrays: &ListArray, row: usize) -> Option<usize> {
     arrays.is_valid(row).then(|| arrays.value_length(row) as usize)
 }
 
-/// Returns where elements are among those of all arrays, null beyond an array's end.
+/// Returns the index of each element in the list's values; NULL past the end of an array.
 fn places(arrays: &ListArray, elements: &[Element]) -> UInt32Array {
     let place = |(row, place): &Element| {
         (*place < length(arrays, *row)?)

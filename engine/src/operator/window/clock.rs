@@ -1,4 +1,4 @@
-//! The clock of windows of processing time, and the watermark that it gives their rows.
+//! The clock of processing-time windows, and the watermark derived from it.
 
 use std::sync::Arc;
 
@@ -14,15 +14,17 @@ use crate::time::TimestampMs;
 
 const NAME: &str = "clock";
 const VERSION: u16 = 1;
-/// Windows of a millisecond, which only tell when rows came, end so many at a time: each look sends a watermark.
+/// One-millisecond windows, which only timestamp rows, fire in groups of this many, because each
+/// timer sends a watermark.
 const INSTANTS_PER_LOOK: i64 = 10;
 
-/// How far the clock has got for an operator that puts rows into windows of processing time.
+/// The progress of processing time for an operator with processing-time windows.
 ///
-/// Everything at or below the time that has passed is done with, which is a promise to those that
-/// come after: rows get later times, also when the clock is set back, over a restore as well. It
-/// is looked at when the operator starts and whenever a window may end, whether or not there are
-/// rows, so that an operator without any holds nobody back.
+/// It acts as a watermark: rows always get later times, even if the system clock is set back or the
+/// job is restored. It advances when the operator starts and whenever a window may end, with or
+/// without rows, so an operator without input does not hold back those downstream.
+///
+/// State: the list `clock`, version 1, with that watermark.
 pub(crate) struct WindowClock {
     window: Window,
     passed: TimestampMs,
@@ -30,24 +32,25 @@ pub(crate) struct WindowClock {
 }
 
 impl WindowClock {
-    /// Makes a clock that has not been looked at.
+    /// Creates a clock that has not advanced yet.
     pub(crate) fn new(window: Window) -> Self {
         Self { window, passed: TimestampMs::MIN, looked: false }
     }
 
-    /// Returns the time of rows that come now.
+    /// Returns the time to assign to rows that arrive at `now`.
     pub(crate) fn time_of_rows(&self, now: TimestampMs) -> TimestampMs {
         now.max(self.passed.saturating_add(1))
     }
 
-    /// Looks at the time and returns what has passed: rows may still come at `now` itself.
+    /// Advances to `now` and returns the watermark, which is earlier because rows can still arrive
+    /// at `now`.
     pub(crate) fn advance(&mut self, now: TimestampMs) -> TimestampMs {
         self.looked = true;
         self.passed = self.passed.max(now.saturating_sub(1));
         self.passed
     }
 
-    /// Returns when to look at the time next.
+    /// Returns when to advance next.
     pub(crate) fn next_timer(&self) -> TimestampMs {
         if self.looked {
             let slice = self.window.slice(self.passed.saturating_add(1));
@@ -58,13 +61,13 @@ impl WindowClock {
         }
     }
 
-    /// Writes the time that has passed.
+    /// Writes the watermark.
     pub(crate) fn write(&self, writer: &mut StateWriter) -> Result<()> {
         let passed: ArrayRef = Arc::new(Int64Array::from(vec![self.passed]));
         writer.list(NAME, VERSION, part(vec![passed], 1)?)
     }
 
-    /// Goes on from where the subtasks of a checkpoint were, after the furthest of them.
+    /// Resumes from the latest watermark of any subtask in the checkpoint.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.list(NAME, VERSION)? {
             self.passed = self.passed.max(max(&numbers(&rows, 0)?).unwrap_or(TimestampMs::MIN));

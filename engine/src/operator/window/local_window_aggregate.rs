@@ -1,4 +1,4 @@
-//! The half of a window aggregate before the exchange.
+//! `LocalWindowAggregate`: the first phase of a window aggregate, before the exchange.
 
 use std::sync::Arc;
 
@@ -19,28 +19,29 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Bytes of partial aggregates that are held before they are sent on early: keys that hardly
-/// repeat are not worth more, and the other half merges what comes in pieces.
+/// Partial aggregates are emitted early once they take this many bytes. Rarely repeating keys gain
+/// nothing from more, and the final phase merges the pieces.
 const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// Turns rows into partial aggregates per key and slice, so that fewer cross the exchange. They
-/// are sent on before the watermark that passes the slice, and with a flush: so there is no state
-/// to write, and a checkpoint fits the query whether or not its aggregates are split. Which rows
-/// are late is left to the half after the exchange, whose watermark is that of all senders; for
-/// that half to tell how many they are, each group comes with its number of rows.
+/// Pre-aggregates rows per key and slice, so that fewer rows cross the exchange.
+///
+/// Partial aggregates are emitted before the watermark that passes their slice, and at each flush.
+/// There is therefore no state, and a checkpoint fits the query with or without two-phase
+/// aggregation. The final phase, whose watermark covers all senders, decides which rows are late.
+/// Each group carries its row count so that they can be counted there.
 pub(crate) struct LocalWindowAggregate {
     window: WindowSpec,
     slices: Slices,
-    /// The time up to which slices are being sent.
+    /// The time up to which slices are being emitted.
     sending_until: TimestampMs,
     untimed_rows: u64,
     schema: SchemaRef,
 }
 
-/// Returns the columns that the half before the exchange produces.
+/// Returns the output schema of the local phase.
 ///
 /// # Errors
-/// `Compute` where a function does not take its arguments.
+/// `Compute` if a function rejects its arguments.
 pub(crate) fn local_schema(spec: &WindowAggregateSpec, input: &SchemaRef) -> Result<SchemaRef> {
     let grouping = counting(spec, input)?;
     let time = DataType::Timestamp(TimeUnit::Millisecond, None);
@@ -50,7 +51,7 @@ pub(crate) fn local_schema(spec: &WindowAggregateSpec, input: &SchemaRef) -> Res
     Ok(Arc::new(Schema::new(fields)))
 }
 
-/// Prepares what is aggregated before the exchange: the query's aggregates, with COUNT(*).
+/// Prepares the aggregates of the local phase: those of the query, plus `COUNT(*)` if missing.
 fn counting(spec: &WindowAggregateSpec, input: &SchemaRef) -> Result<Grouping> {
     let grouping = Grouping::new(&spec.keys, &spec.aggregates, input)?;
     if grouping.count_column().is_some() {
@@ -70,9 +71,9 @@ fn counting(spec: &WindowAggregateSpec, input: &SchemaRef) -> Result<Grouping> {
     Grouping::new(&spec.keys, &calls, input)
 }
 
-/// What the half before the exchange has sent, for the half after it.
+/// The columns of a batch from the local phase.
 pub(crate) struct LocalRows<'a> {
-    /// Sealed groups of the query's aggregates.
+    /// The keys and partial states of the query's aggregates.
     pub(crate) part: &'a [ArrayRef],
     /// The number of rows of each group.
     pub(crate) counts: &'a ArrayRef,
@@ -84,7 +85,7 @@ impl<'a> LocalRows<'a> {
     /// Takes the columns apart.
     ///
     /// # Errors
-    /// `Internal` where columns are missing.
+    /// `Internal` if columns are missing.
     pub(crate) fn of(columns: &'a [ArrayRef], grouping: &Grouping) -> Result<Self> {
         let found = columns.split_last_chunk().and_then(|(columns, slice)| {
             let (part, counts) = match grouping.count_column() {
@@ -105,11 +106,11 @@ impl<'a> LocalRows<'a> {
 }
 
 impl LocalWindowAggregate {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the windows' lengths are, or where windows are of processing time, which
-    /// both halves would see differently; `Compute` where a function does not take its arguments.
+    /// `Invalid` for invalid window lengths, or for processing time, on which the two phases would
+    /// disagree; `Compute` if a function rejects its arguments.
     pub(crate) fn new(spec: &WindowAggregateSpec, node: &OperatorNode) -> Result<Self> {
         match spec.window {
             WindowSpec::EventTime { window, .. } => window.validate()?,

@@ -1,4 +1,4 @@
-//! Groups under aggregation by DataFusion's group tables and accumulators.
+//! Aggregates the groups of one slice with DataFusion's group tables and accumulators.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::operator::aggregate::call::{Aggregate, Arguments};
 use crate::state::table::columns::part;
 use crate::{Error, Result};
 
-/// What is grouped by and what is aggregated.
+/// The keys and aggregates of a window aggregation.
 pub(crate) struct Grouping {
     keys: Vec<usize>,
     key_schema: SchemaRef,
@@ -27,7 +27,7 @@ impl Grouping {
     /// Prepares aggregates over rows of `input`.
     ///
     /// # Errors
-    /// `Compute` where a function does not take its arguments.
+    /// `Compute` if a function rejects its arguments.
     pub(crate) fn new(keys: &[usize], calls: &[AggregateCall], input: &SchemaRef) -> Result<Self> {
         let key_schema = input
             .project(keys)
@@ -50,7 +50,7 @@ impl Grouping {
         calls.map(|(call, aggregate)| Accumulator::new(call, aggregate, &self.input)).collect()
     }
 
-    /// Returns an empty table of keys; `None` where there are none.
+    /// Returns an empty group table; `None` if there are no keys.
     fn key_table(&self) -> Result<Option<Box<dyn GroupValues>>> {
         if self.keys.is_empty() {
             return Ok(None);
@@ -93,15 +93,15 @@ impl Grouping {
     }
 }
 
-/// What an aggregate holds of each group.
+/// The state of one aggregate for all groups of a slice.
 enum Accumulator {
-    /// Reading it consumes it.
+    /// A DataFusion accumulator, which is consumed when it is read.
     ReadOnce {
         groups: Box<dyn GroupsAccumulator>,
-        /// How many times what it says it holds.
+        /// The factor by which it may under-report its size.
         slack: usize,
     },
-    /// It can be read and go on.
+    /// An accumulator that can be read repeatedly.
     Lasting(WindowDistinct),
 }
 
@@ -122,7 +122,8 @@ impl Accumulator {
         }
     }
 
-    /// Returns the results of all groups, which stay. They are numbered anew: `ids` has each one's.
+    /// Returns the results of all groups without consuming them. The groups are renumbered to
+    /// `ids`.
     fn read(
         &mut self,
         aggregate: &Aggregate,
@@ -159,15 +160,15 @@ impl Accumulator {
 
 /// The groups of one slice or window, with an accumulator per aggregate.
 pub(crate) struct PartialGroups {
-    /// The keys of the groups; `None` where there is one group without a key.
+    /// The keys of the groups; `None` if there is one group without a key.
     keys: Option<Box<dyn GroupValues>>,
     accumulators: Vec<Accumulator>,
-    /// The groups of the rows at hand, kept for its allocation.
+    /// The group of each row of the current batch; retained to reuse the allocation.
     groups: Vec<usize>,
 }
 
 impl PartialGroups {
-    /// Starts without groups.
+    /// Creates an instance without groups.
     pub(crate) fn new(grouping: &Grouping) -> Result<Self> {
         let (keys, accumulators) = (grouping.key_table()?, grouping.accumulators()?);
         Ok(Self { keys, accumulators, groups: Vec::new() })
@@ -249,11 +250,11 @@ impl PartialGroups {
         Ok((columns, groups))
     }
 
-    /// Returns columns of keys and results, and the number of groups, which stay as they are.
+    /// Returns the key and result columns and the number of groups, without consuming the groups.
     pub(crate) fn read(&mut self, grouping: &Grouping) -> Result<(Vec<ArrayRef>, usize)> {
         let (mut columns, groups) = self.emit_keys()?;
-        // A table that was read still finds what it no longer has. In a new one groups may have other numbers,
-        // though they come in their order.
+        // An emitted group table still finds keys that it no longer has, so it is replaced. The new
+        // one may number the groups differently, even in the same order.
         self.keys = grouping.key_table()?;
         self.intern(groups, &columns)?;
         let calls = grouping.calls.iter().zip(&grouping.aggregates);
@@ -271,7 +272,7 @@ impl PartialGroups {
         Ok((keys, groups))
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.accumulators.iter().map(Accumulator::memory_bytes).sum::<usize>()
             + self.keys.as_ref().map_or(0, |keys| keys.size())

@@ -1,4 +1,4 @@
-//! The keys that have sessions, or have had one lately.
+//! The keys that have open or recently fired sessions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,11 +22,15 @@ const NAME: &str = "fired";
 const FORGOTTEN: &str = "forgotten";
 const VERSION: u16 = 1;
 
-/// Knows of each key its open sessions, and where the last one ended that has fired. A key is forgotten once it has
-/// none open and the watermark is a gap beyond that end: the session of a row from before would be over anyway.
+/// Tracks each key's open sessions and the end of its last fired session. A key is forgotten once
+/// it has no open session and the watermark is one gap past that end, since an earlier row's own
+/// session would be over by then.
 ///
-/// Such a row could still join one that later rows have opened. So a key that is new may be any that its key group has
-/// forgotten, and begins with the latest end of these.
+/// Such a row could still join a session that later rows have opened. A new key may be any key that
+/// its key group has forgotten, so it starts with the latest of their ends.
+///
+/// State, version 1: the keyed delta `fired` (the end, then the keys) and the keyed table
+/// `forgotten` (a key group and its latest forgotten end).
 pub(crate) struct SessionKeys {
     table: KeyedTable,
     gap_ms: i64,
@@ -35,7 +39,7 @@ pub(crate) struct SessionKeys {
     fired: Pages<Option<TimestampMs>>,
     /// When keys may be forgotten.
     due: Timers,
-    /// By key group.
+    /// The latest session end of any forgotten key, by key group.
     forgotten: BTreeMap<u16, TimestampMs>,
     key_group_count: u16,
 }
@@ -61,7 +65,7 @@ impl SessionKeys {
         Ok(ids)
     }
 
-    /// Tells whether a session of a key, which has this hash, may have fired that ends at a time or later.
+    /// Returns whether a session of the key that ends at or after `time` may have fired.
     #[inline]
     pub(crate) fn has_fired(&mut self, id: u32, hash: u64, time: TimestampMs) -> bool {
         if self.is_unused(id)
@@ -76,14 +80,14 @@ impl SessionKeys {
         self.latest[id as usize] == NONE && self.fired[id as usize].is_none()
     }
 
-    /// Notes that a session has fired.
+    /// Records that a session has fired.
     pub(crate) fn fire(&mut self, id: u32, end: TimestampMs) {
         self.fired[id as usize] = self.fired[id as usize].max(Some(end));
         self.table.mark(&[id]);
         self.due.set(end.saturating_add(self.gap_ms), id);
     }
 
-    /// Notes whether a key has rows, for one who does not list its sessions here.
+    /// Records whether a key has rows, for an operator that does not register its sessions here.
     pub(crate) fn set_open(&mut self, id: u32, is_open: bool) {
         let was_open =
             std::mem::replace(&mut self.latest[id as usize], if is_open { 0 } else { NONE })
@@ -108,7 +112,7 @@ impl SessionKeys {
         }
     }
 
-    /// Forgets those of these keys whose rows were all left out.
+    /// Frees those of `ids` whose rows were all dropped.
     pub(crate) fn free_unused(&mut self, ids: &[u32]) {
         for id in ids {
             if self.is_unused(*id) {
@@ -154,7 +158,7 @@ impl SessionKeys {
         Ok(())
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.table.memory_bytes()
             + self.latest.memory_bytes()

@@ -1,4 +1,4 @@
-//! The groups of each slice, and how windows are read from them.
+//! The partial aggregates of each slice, and how windows are computed from them.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -20,18 +20,18 @@ use crate::state::{StateReader, StateWriter};
 const VERSION: u16 = 2;
 /// Columns of the state before those of a part: the slice's start and end.
 const SPAN_COLUMNS: usize = 2;
-/// Sealed parts that a slice may gather, one a barrier, before they are merged into one.
+/// A slice gains one sealed part per barrier. More than this many are merged into one.
 const PARTS_MAX: usize = 16;
-/// What a slice takes beside its values, for itself and for each column of keys or states. Sessions
-/// and HOP can have about as many slices as rows.
+/// The overhead of a slice, fixed and per key or state column. Sessions and `HOP` can have about as
+/// many slices as rows.
 const SLICE_BYTES: usize = 384;
 const COLUMN_BYTES: usize = 256;
 
-/// The groups of one slice: parts that were sealed, oldest first, and the one that takes rows.
+/// The groups of one slice: sealed parts, oldest first, and the open part that takes new rows.
 #[derive(Default)]
 struct SliceGroups {
     parts: Vec<RecordBatch>,
-    /// What the parts hold: they are measured as they come, not at each batch.
+    /// The size of `parts`, measured when each is added rather than per batch.
     parts_bytes: usize,
     saved: Saved,
     open: Option<PartialGroups>,
@@ -63,7 +63,7 @@ impl SliceGroups {
         self.parts.push(part);
     }
 
-    /// Measures what is held anew and returns by how much it has grown.
+    /// Measures the memory again and returns the change.
     fn measure(&mut self) -> isize {
         let open = self.open.as_ref().map_or(0, PartialGroups::memory_bytes);
         let before = std::mem::replace(&mut self.held_bytes, self.parts_bytes + open);
@@ -71,7 +71,7 @@ impl SliceGroups {
     }
 }
 
-/// Merges parts, of which each may go once it has been read.
+/// Merges parts, releasing each owned one once it is read.
 fn merge<P: Borrow<RecordBatch>>(
     grouping: &Grouping,
     parts: impl Iterator<Item = P>,
@@ -91,10 +91,13 @@ fn merge_into<P: Borrow<RecordBatch>>(
     Ok(merged)
 }
 
-/// Slices by their span.
+/// The slices of a window aggregate, by span.
 ///
-/// Reading a slice's accumulators consumes them, so they are sealed into immutable parts first,
-/// unless it is the last time that they are read.
+/// Reading DataFusion's accumulators consumes them, so a slice is first *sealed* into an immutable
+/// *part* of keys and partial states, unless it is read for the last time.
+///
+/// State: the keyed table `slices`, version 2, written through [`Lists`]. Columns: the start and
+/// end of the slice, the keys, then the partial state of each aggregate.
 pub(crate) struct Slices {
     grouping: Grouping,
     by_span: BTreeMap<Span, SliceGroups>,
@@ -105,7 +108,7 @@ pub(crate) struct Slices {
 }
 
 impl Slices {
-    /// Starts without slices.
+    /// Creates an instance without slices.
     pub(crate) fn new(grouping: Grouping) -> Self {
         let lists = Lists::new("slices", VERSION);
         let bytes_per_slice = SLICE_BYTES + COLUMN_BYTES * grouping.part_fields().len();
@@ -113,7 +116,7 @@ impl Slices {
         Self { grouping, by_span, lists, held_bytes: 0, bytes_per_slice, fired_bytes: 0 }
     }
 
-    /// Returns what is grouped by and aggregated.
+    /// Returns the keys and aggregates.
     pub(crate) fn grouping(&self) -> &Grouping {
         &self.grouping
     }
@@ -185,9 +188,9 @@ impl Slices {
         found.filter(|span| span.start >= window.start).collect()
     }
 
-    /// Returns what it takes to make a window's results, in bytes, beside what is held.
+    /// Returns the extra memory that computing a window's results takes.
     pub(crate) fn bytes_to_fire(&self, window: Span) -> usize {
-        // A whole window that a checkpoint has sealed is merged anew before its results are made.
+        // A whole window that a checkpoint has sealed is merged again before it is evaluated.
         if let Some(whole) = self.by_span.get(&window).filter(|slice| !slice.parts.is_empty()) {
             return 2 * whole.held_bytes;
         }
@@ -204,12 +207,12 @@ impl Slices {
     /// number of rows.
     pub(crate) fn take(&mut self, spans: &[Span]) -> Result<(Vec<ArrayRef>, usize)> {
         let merged = self.take_groups(spans)?;
-        // The groups, and what they come from or become.
+        // The merged groups, plus their input or output.
         self.fired_bytes = 2 * merged.memory_bytes();
         merged.finish(&self.grouping)
     }
 
-    /// Takes a slice out, as one sealed part.
+    /// Removes a slice and returns it as one sealed part.
     pub(crate) fn take_part(&mut self, span: Span) -> Result<RecordBatch> {
         let merged = self.take_groups(&[span])?;
         merged.seal(&self.grouping)
@@ -218,8 +221,8 @@ impl Slices {
     fn take_groups(&mut self, spans: &[Span]) -> Result<PartialGroups> {
         let mut taken: Vec<SliceGroups> =
             spans.iter().filter_map(|span| self.remove_one(*span)).collect();
-        // What the first slice has open takes in the rest: it holds the most where windows cumulate. Parts
-        // of a slice came before what it has open, which matters to FIRST_VALUE.
+        // Merges into the first slice's open groups, which are the largest with `CUMULATE`. That
+        // requires it to have no parts: they are older, which matters to `FIRST_VALUE`.
         let first = taken.first_mut().filter(|slice| slice.parts.is_empty());
         let open = first.and_then(|slice| slice.open.take());
         for slice in &mut taken {
@@ -240,18 +243,18 @@ impl Slices {
         }
         let parts = spans.iter().filter_map(|span| self.by_span.get(span));
         let merged = merge(&self.grouping, parts.flat_map(|slice| &slice.parts))?;
-        // The groups, and what they come from or become.
+        // The merged groups, plus their input or output.
         self.fired_bytes = 2 * merged.memory_bytes();
         merged.finish(&self.grouping)
     }
 
-    /// Returns what was taken to make the last results, and forgets it.
+    /// Returns and resets the memory used to compute the last results.
     pub(crate) fn take_fired_bytes(&mut self) -> usize {
         std::mem::take(&mut self.fired_bytes)
     }
 
-    /// Puts what slices hold into the first of them, for windows that all have them in common, and
-    /// returns columns of keys and results, with their number of rows.
+    /// Merges slices into the first of them, for `CUMULATE`, where all later windows contain them.
+    /// Returns the key and result columns and their number of rows.
     pub(crate) fn cumulate(&mut self, spans: &[Span]) -> Result<(Vec<ArrayRef>, usize)> {
         let Some(first) = spans.first() else { return self.take(spans) };
         let mut merged = self.take_groups(spans)?;
@@ -271,7 +274,7 @@ impl Slices {
         }
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.held_bytes + self.by_span.len() * self.bytes_per_slice
     }
@@ -303,7 +306,7 @@ impl Slices {
             });
             for (span, picked) in spans {
                 let columns = rows.columns()[SPAN_COLUMNS..].iter();
-                // Copied, so that a slice that is done with does not stay for the others' sake.
+                // Copied, so that a dropped slice does not stay in memory through a shared buffer.
                 let columns = columns.map(|column| picked.copy(column)).collect::<Result<_>>()?;
                 self.add_part(span, part(columns, picked.len())?)?;
             }

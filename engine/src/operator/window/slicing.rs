@@ -1,7 +1,7 @@
-//! How time is cut: slices, the windows made of them, and the times of rows.
+//! Divides time into slices and windows, and batches by slice.
 //!
-//! A slice is the longest piece of time that no window cuts in two, so a row belongs to one slice
-//! and a window is a run of slices.
+//! A slice is the longest interval that no window boundary cuts, so a row belongs to exactly one
+//! slice and a window is a run of slices.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -43,7 +43,7 @@ impl Window {
     /// Checks the lengths.
     ///
     /// # Errors
-    /// `Invalid` where a length is not positive or not a multiple of what it must be.
+    /// `Invalid` if a length is not positive, or the size is not a multiple of the slide or step.
     pub(crate) fn validate(self) -> Result<()> {
         let (size_ms, part_ms, part) = match self {
             Self::Tumble { size_ms, .. } => (size_ms, size_ms, "size"),
@@ -99,7 +99,8 @@ impl Window {
         }
     }
 
-    /// Returns the first window of a slice that `is_open`. All windows after an open one must be open.
+    /// Returns the first window of a slice that `is_open`. All windows after an open one must be
+    /// open.
     pub(crate) fn first_window(self, slice: Span, is_open: impl Fn(Span) -> bool) -> Option<Span> {
         let count = self.window_count(slice);
         let (mut low, mut high) = (0, count);
@@ -114,7 +115,7 @@ impl Window {
         (low < count).then(|| self.nth_window(slice, low))
     }
 
-    /// Returns the last window that contains a slice: when it has fired, the slice is done with.
+    /// Returns the last window that contains a slice. Once it has fired, the slice can be dropped.
     pub(crate) fn last_window(self, slice: Span) -> Span {
         match self {
             Self::Tumble { .. } => slice,
@@ -138,10 +139,10 @@ pub(crate) fn window_columns(windows: &[Span]) -> [ArrayRef; 3] {
     [column(|window| window.start), column(|window| window.end), column(|window| window.time())]
 }
 
-/// Some rows of a batch.
+/// A selection of rows of a batch.
 #[derive(Debug, PartialEq)]
 pub(crate) enum RowSelection {
-    /// Rows that lie side by side.
+    /// Contiguous rows.
     Range(Range<usize>),
     /// Scattered rows, in their order.
     Indices(UInt32Array),
@@ -153,7 +154,7 @@ impl RowSelection {
         Self::Range(0..0)
     }
 
-    /// Divides them into those that are not marked and those that are; there is a mark for each.
+    /// Splits the selection into unmarked and marked rows. `marks` has one entry per selected row.
     pub(crate) fn divide(&self, marks: &[bool]) -> [Self; 2] {
         let number = |nth: usize| match self {
             Self::Range(range) => (range.start + nth) as u32,
@@ -183,7 +184,7 @@ impl RowSelection {
             .map_err(|error| Error::compute("copy the rows of a slice", error))
     }
 
-    /// Picks these rows of a column. Rows side by side are not copied.
+    /// Returns the selected rows of a column. Contiguous rows are not copied.
     pub(crate) fn pick(&self, column: &ArrayRef) -> Result<ArrayRef> {
         match self {
             Self::Range(range) if range.len() == column.len() => Ok(Arc::clone(column)),
@@ -194,8 +195,8 @@ impl RowSelection {
     }
 }
 
-/// Divides `rows` rows by their span, and counts those that have none. `span_of` gets the row and
-/// the span of the row before it, which is mostly its own as well.
+/// Groups rows by span, and counts those without one. `span_of` gets a row and the span of the
+/// previous row, which is usually the same.
 pub(crate) fn divide_by_span(
     rows: usize,
     span_of: impl Fn(usize, Option<Span>) -> Option<Span>,

@@ -1,4 +1,4 @@
-//! The windows of each row, as columns.
+//! `WindowAssign`: appends window columns to rows.
 
 use std::sync::Arc;
 
@@ -15,10 +15,12 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Appends `window_start`, `window_end` and `window_time` to each row, once per window of the
-/// row. Rows without a time belong to no window: they are dropped and counted.
+/// Appends `window_start`, `window_end` and `window_time` to each row, once per window of the row.
+/// Rows with a NULL time belong to no window: they are dropped and counted.
 ///
-/// By the clock, the output has a watermark of its own, and that of the input goes no further.
+/// In processing time, the output watermark derives from the clock instead of the input.
+///
+/// State: none in event time; the [`WindowClock`] in processing time.
 pub(crate) struct WindowAssign {
     window: Window,
     /// The event time's column; `None` for processing time.
@@ -29,7 +31,7 @@ pub(crate) struct WindowAssign {
     rest: Option<Assigning>,
 }
 
-/// A batch whose rows are getting their windows.
+/// A batch that is being assigned to windows.
 struct Assigning {
     batch: Batch,
     /// The event times; `None` for processing time.
@@ -41,10 +43,10 @@ struct Assigning {
 }
 
 impl WindowAssign {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the windows' lengths are, or where rows carry their windows already.
+    /// `Invalid` for invalid window lengths, or if the rows already carry their windows.
     pub(crate) fn new(spec: &WindowSpec, schema: &SchemaRef) -> Result<Self> {
         let (window, time) = match *spec {
             WindowSpec::EventTime { window, time } => (window, Some(time)),
@@ -58,7 +60,8 @@ impl WindowAssign {
         Ok(Self { window, time, clock, schema: Arc::clone(schema), untimed_rows: 0, rest: None })
     }
 
-    /// Returns the input row and the window of each of the next output rows, a batch of them at most.
+    /// Returns the input row and the window of each of the next output rows, a batch of them at
+    /// most.
     fn assign(&mut self, rest: &mut Assigning) -> (Vec<u32>, Vec<Span>) {
         let count = rest.batch.num_rows();
         let limit = count.max(TARGET_BATCH_ROWS);

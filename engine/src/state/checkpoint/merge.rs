@@ -1,4 +1,4 @@
-//! What is left of a chain of deltas.
+//! Merges a chain of deltas into its live rows.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use crate::state::table::slots::{SlotSet, numbers};
 use crate::state::{StateKind, StateTable};
 use crate::{Error, OperatorId, Result};
 
-/// Tables are put together until they take so many bytes.
+/// Small pieces of a table are concatenated up to this size.
 const GATHERED_BYTES: usize = 1 << 20;
 
 /// Tables of several operators and subtasks, in the order in which they were written.
 pub type StateTables = Vec<(OperatorId, StateTable)>;
 
-/// Takes a chain from its newest tables to its oldest, and holds nothing but their tombstones.
+/// Merges a chain of deltas from newest to oldest, retaining only the tombstones in memory.
 #[derive(Debug, Default)]
 pub struct Merger {
     /// By operator, subtask, and the table's name and version.
@@ -23,10 +23,10 @@ pub struct Merger {
 }
 
 impl Merger {
-    /// Takes tables that were written before all so far, and returns their rows that still stand.
+    /// Takes tables that are older than all previous ones, and returns their live rows.
     ///
     /// # Errors
-    /// `Restore` where a delta has no slots.
+    /// `Restore` if a delta has no slots.
     pub fn older(&mut self, tables: StateTables) -> Result<StateTables> {
         let mut standing = Vec::new();
         for (operator, table) in tables.into_iter().rev() {
@@ -46,10 +46,11 @@ impl Merger {
         Ok(standing)
     }
 
-    /// Returns all tombstones that it has seen. Where the chain has older tables, they go before those that stand.
+    /// Returns all tombstones seen so far. If the chain has older tables that were not merged,
+    /// write the tombstones before the live rows.
     ///
     /// # Errors
-    /// `Compute`, which is a bug.
+    /// `Compute`, which indicates a bug.
     pub fn tombstones(self) -> Result<StateTables> {
         let table = |((operator, subtask, name, version), void): (_, SlotSet)| {
             let (kind, rows) = (StateKind::Tombstones { subtask }, void.to_rows()?);
@@ -65,10 +66,11 @@ fn without(table: StateTable, void: &SlotSet) -> Result<StateTable> {
     table.filter(stands)
 }
 
-/// Puts small pieces of one table together, each of which would be a block of a file. No tombstones are among them.
+/// Concatenates small pieces of the same table, each of which would otherwise be a block of its own
+/// in a file. `tables` must not contain tombstones.
 ///
 /// # Errors
-/// `Compute` where Arrow cannot.
+/// `Compute` if Arrow cannot concatenate them.
 pub fn gather(mut tables: StateTables) -> Result<StateTables> {
     let key =
         |(operator, table): &(OperatorId, StateTable)| (*operator, table.kind, table.name.clone());

@@ -27,24 +27,25 @@ use crate::{OperatorId, Result};
 pub struct StateTable {
     /// The table's name, unique within its operator.
     pub name: String,
-    /// The version of the table's layout, raised when the code changes it.
+    /// The version of the table's layout.
     pub version: u16,
-    /// Whether the rows are all there is or changes since the snapshot before.
+    /// Whether the rows are the full table, a delta or tombstones.
     pub kind: StateKind,
-    /// The rows. Their numbers may be narrowed until a reader or a file gives them back.
+    /// The rows. Numeric columns may be frame-of-reference encoded; a
+    /// [`StateReader`](super::StateReader) and the file reader decode them.
     pub rows: RecordBatch,
     /// The key group of each row; `None` for a list.
     pub key_groups: Option<Vec<u16>>,
 }
 
 impl StateTable {
-    /// Returns what its rows take once they are read back, in bytes.
+    /// Returns the decoded size of the rows, in bytes.
     #[must_use]
     pub fn row_bytes(&self) -> usize {
         row_bytes(&self.rows) + self.rows.num_rows() * narrow::saved_bytes(self.rows.schema_ref())
     }
 
-    /// Returns some of its rows.
+    /// Returns a range of the rows.
     #[must_use]
     pub fn slice(&self, rows: Range<usize>) -> Self {
         Self {
@@ -55,14 +56,14 @@ impl StateTable {
         }
     }
 
-    /// Keeps the rows of some key groups, and all of a list.
+    /// Keeps the rows of the wanted key groups. A list is kept whole.
     fn of_key_groups(self, is_wanted: impl Fn(u16) -> bool) -> Result<Self> {
         let Some(groups) = &self.key_groups else { return Ok(self) };
         let wanted = groups.iter().map(|group| is_wanted(*group)).collect();
         self.filter(wanted)
     }
 
-    /// Keeps the rows whose bits are set, and nothing of the others.
+    /// Keeps the rows whose bits are set, and releases the memory of the others.
     fn filter(self, stays: BooleanBuffer) -> Result<Self> {
         if stays.count_set_bits() == stays.len() {
             return Ok(self);
@@ -75,37 +76,37 @@ impl StateTable {
     }
 }
 
-/// Whether a table of a snapshot stands for itself.
+/// How a [`StateTable`] relates to earlier snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StateKind {
-    /// Rows of this snapshot alone.
+    /// Rows that belong to this snapshot only.
     Full,
-    /// Rows that stand until tombstones name their slots, which are their last column.
+    /// Rows that stay live until a later tombstone names their slot, which is the last column.
     Delta {
-        /// Whose slots these are.
+        /// The subtask that assigned the slots.
         subtask: u32,
     },
-    /// Slots whose rows in earlier deltas of the table are void.
+    /// Slots whose rows in earlier deltas of the table are deleted.
     Tombstones {
-        /// Whose slots these are.
+        /// The subtask that assigned the slots.
         subtask: u32,
     },
 }
 
-/// The state of one subtask: per operator the tables that its operators wrote at one barrier.
+/// The state of one subtask at one barrier.
 #[derive(Debug, Clone, Default)]
 pub struct TaskSnapshot {
     /// Tables by operator.
     pub operators: BTreeMap<OperatorId, Vec<StateTable>>,
-    /// For a source: all splits that the subtask was given, finished ones too. They are kept
-    /// apart from the tables because a restore deals them out anew, before any task runs.
+    /// For a source: all splits assigned to the subtask, including finished ones. They are separate
+    /// from the tables because a restore reassigns them before any task runs.
     pub splits: Vec<SplitState>,
-    /// Keep its tables in the books until they are written.
+    /// Reservations that count the tables against the memory budget until they are written.
     pub holds: Vec<Arc<Hold>>,
-    /// What its operators hold, in bytes.
+    /// The memory used by the subtask's operators, in bytes.
     pub held_bytes: usize,
-    /// What the subtask has counted by then.
+    /// The subtask's row counts at the barrier.
     pub counts: Counts,
-    /// How long it waited from the first to the last of its inputs' barriers.
+    /// The time between the first and the last barrier on the subtask's inputs.
     pub alignment: Duration,
 }

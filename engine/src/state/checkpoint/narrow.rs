@@ -1,7 +1,8 @@
-//! Numbers as their distances from the least of their column (frame of reference: Goldstein, Ramakrishnan, Shaft 1998).
+//! Frame-of-reference encoding (Goldstein, Ramakrishnan and Shaft, 1998): a *narrowed* column
+//! stores offsets from its minimum.
 //!
-//! Most of a state is counts, ids and times of eight or sixteen bytes, which differ in their last one to four. Leaving
-//! the others out is several times as fast as LZ4.
+//! Most state consists of counts, ids and timestamps of 8 or 16 bytes that differ only in their low
+//! 1 to 4 bytes. Omitting the other bytes is several times as fast as LZ4.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -22,18 +23,18 @@ use crate::batch::record_batch;
 
 type Result<T> = std::result::Result<T, ArrowError>;
 
-/// Fewer rows are not worth it.
+/// Shorter columns are not worth encoding.
 const ROWS_MIN: usize = 256;
-/// What the field of a column of distances says of the column that it stands for.
+/// Field metadata of a narrowed column: the original type and the minimum.
 const TYPE: &str = "narrowed.type";
 const LEAST: &str = "narrowed.least";
 
-/// Tells whether a column is one of distances.
+/// Returns whether a column is narrowed.
 pub(crate) fn is_narrowed(field: &Field) -> bool {
     field.metadata().contains_key(LEAST)
 }
 
-/// Puts distances in the place of the columns that have short ones.
+/// Narrows every column whose offsets fit a smaller type.
 pub(crate) fn narrow(rows: &RecordBatch) -> Result<RecordBatch> {
     map_columns(rows, |field, column| Ok(narrow_column(field, column)))
 }
@@ -55,8 +56,8 @@ fn narrow_column(field: &Field, column: &ArrayRef) -> Option<(Field, ArrayRef)> 
     Some((field, distances))
 }
 
-/// Columns of a snapshot, each narrowed as soon as it is copied. So the next copy finds that memory free and in the
-/// processor's cache, where new memory costs a page fault for every 512 numbers.
+/// The columns of a snapshot, each narrowed as soon as it is copied. The next copy then reuses that
+/// memory while it is in the CPU cache; fresh memory costs a page fault per 512 values.
 #[derive(Debug, Default)]
 pub(crate) struct NarrowColumns(Vec<(Field, ArrayRef)>);
 
@@ -68,7 +69,8 @@ impl NarrowColumns {
         }
     }
 
-    /// Returns them as so many rows, which a [`StateReader`](crate::state::StateReader) gives back as wide as they were.
+    /// Returns the columns as a batch. A [`StateReader`](crate::state::StateReader) widens them
+    /// again.
     pub(crate) fn finish(self, rows: usize) -> crate::Result<RecordBatch> {
         let (fields, columns): (Vec<_>, _) = self.0.into_iter().unzip();
         record_batch(Arc::new(Schema::new(fields)), columns, rows)
@@ -76,7 +78,7 @@ impl NarrowColumns {
     }
 }
 
-/// Returns by how many bytes a row grows at least when it is widened.
+/// Returns a lower bound on the bytes that widening adds to a row.
 pub(crate) fn saved_bytes(schema: &Schema) -> usize {
     let narrowed = schema.fields().iter().filter(|field| is_narrowed(field));
     let widths = narrowed.filter_map(|field| field.data_type().primitive_width());
@@ -101,7 +103,7 @@ pub(crate) fn widen(rows: &RecordBatch) -> Result<RecordBatch> {
     })
 }
 
-/// Replaces the columns for which `other` has one.
+/// Replaces each column for which `other` returns a replacement.
 pub(crate) fn map_columns(
     rows: &RecordBatch,
     mut other: impl FnMut(&Field, &ArrayRef) -> Result<Option<(Field, ArrayRef)>>,
@@ -115,7 +117,7 @@ pub(crate) fn map_columns(
     record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())
 }
 
-/// Returns the least of a column's values, taken as integers, and their distances from it, if these are narrower.
+/// Returns a column's minimum as an integer and the offsets from it, if they fit a smaller type.
 fn distances<T: ArrowNativeTypeOp + Ord + Display>(
     column: &ArrayRef,
 ) -> Option<(String, ArrayRef)> {

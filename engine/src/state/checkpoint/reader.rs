@@ -20,7 +20,7 @@ pub(crate) trait StateUpgrade: Debug + Send + Sync {
     fn upgrade(&self, table: &str, versions: Range<u16>, rows: RecordBatch) -> Result<RecordBatch>;
 }
 
-/// What one operator of one subtask gets back from a checkpoint.
+/// The checkpointed state of one operator, as seen by one subtask.
 #[derive(Debug, Clone, Default)]
 pub struct StateReader {
     tables: Vec<StateTable>,
@@ -29,8 +29,8 @@ pub struct StateReader {
 }
 
 impl StateReader {
-    /// Makes a reader of the tables that all subtasks of an operator wrote, deltas in their order; keyed rows outside
-    /// `key_groups` are left out when they are read.
+    /// Creates a reader over the tables that all subtasks of an operator wrote, with deltas in the
+    /// order of writing. Keyed rows outside `key_groups` are skipped.
     #[must_use]
     pub fn new(tables: Vec<StateTable>, key_groups: Range<u16>) -> Self {
         Self { tables, key_groups, upgrader: None }
@@ -41,7 +41,7 @@ impl StateReader {
         Self { upgrader: Some(Arc::new(upgrader)), ..self }
     }
 
-    /// Tells whether nothing was written.
+    /// Returns whether the checkpoint has no state for the operator.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty()
@@ -50,7 +50,7 @@ impl StateReader {
     /// Returns the rows of a keyed table that belong to this subtask's key groups.
     ///
     /// # Errors
-    /// `Restore` where the table has a newer version, or an older one that cannot be upgraded.
+    /// `Restore` if the table has a newer version, or an older one that cannot be upgraded.
     pub fn keyed(&self, name: &str, version: u16) -> Result<Vec<RecordBatch>> {
         self.read(name, version)
     }
@@ -58,7 +58,7 @@ impl StateReader {
     /// Returns the rows that all subtasks wrote into a list.
     ///
     /// # Errors
-    /// `Restore` where the table has a newer version, or an older one that cannot be upgraded.
+    /// `Restore` if the table has a newer version, or an older one that cannot be upgraded.
     pub fn list(&self, name: &str, version: u16) -> Result<Vec<RecordBatch>> {
         self.read(name, version)
     }

@@ -12,7 +12,7 @@ use crate::state::table::columns::with_column;
 use crate::state::table::slots::SlotSet;
 use crate::{OperatorId, Result};
 
-/// What operators copy of their state at a time, in bytes. It is counted before more is copied.
+/// The bytes of state that an operator copies before it accounts for them.
 pub(crate) const PIECE_BYTES: usize = 32 << 20;
 
 /// Collects the tables of one operator's snapshot. A large table may come in several pieces.
@@ -20,26 +20,26 @@ pub(crate) const PIECE_BYTES: usize = 32 << 20;
 pub struct StateWriter {
     subtask: u32,
     tables: Vec<StateTable>,
-    /// Counts what is copied, where somebody keeps books.
+    /// Counts the copied state against the memory budget, if there is one.
     hold: Option<Hold>,
 }
 
 impl StateWriter {
-    /// Starts without tables, whose memory counts in `hold`.
+    /// Creates an empty writer. The memory of its tables is added to `hold`.
     #[must_use]
     pub fn new(subtask: usize, hold: Option<Hold>) -> Self {
         Self { subtask: subtask as u32, tables: Vec::new(), hold }
     }
 
-    /// Adds a full list, which is handed to every subtask on restore.
+    /// Adds rows to a list, which every subtask receives in full on restore.
     ///
     /// # Errors
-    /// `Memory` where it is over the budget.
+    /// `Memory` if the budget is exceeded.
     pub fn list(&mut self, name: &str, version: u16, rows: RecordBatch) -> Result<()> {
         self.push(name, version, StateKind::Full, rows, None)
     }
 
-    /// Adds rows of this snapshot alone, each with its key group.
+    /// Adds rows to a keyed table that is written in full.
     pub(crate) fn keyed(
         &mut self,
         name: &str,
@@ -50,7 +50,7 @@ impl StateWriter {
         self.rows(name, version, rows, Some(key_groups), None)
     }
 
-    /// Voids rows of earlier deltas.
+    /// Deletes the rows that earlier deltas wrote into `slots`.
     pub(crate) fn tombstones(&mut self, name: &str, version: u16, slots: &SlotSet) -> Result<()> {
         self.push(
             name,
@@ -61,7 +61,7 @@ impl StateWriter {
         )
     }
 
-    /// Adds rows to those of earlier deltas, each with its key group and slot.
+    /// Adds rows to a delta, each with its key group and slot.
     pub(crate) fn delta(
         &mut self,
         name: &str,
@@ -73,7 +73,7 @@ impl StateWriter {
         self.rows(name, version, rows, Some(key_groups), Some(slots))
     }
 
-    /// Adds rows, which are a delta where they have slots.
+    /// Adds rows: a delta if they have slots, and a full table otherwise.
     pub(crate) fn rows(
         &mut self,
         name: &str,
@@ -89,7 +89,7 @@ impl StateWriter {
         self.push(name, version, StateKind::Delta { subtask: self.subtask }, rows, key_groups)
     }
 
-    /// Puts small pieces of each table together.
+    /// Concatenates the small pieces of each table.
     pub(crate) fn gather(&mut self) -> Result<()> {
         let pieces =
             self.tables.extract_if(.., |it| !matches!(it.kind, StateKind::Tombstones { .. }));
@@ -110,7 +110,7 @@ impl StateWriter {
             return Ok(());
         }
         if let Some(hold) = &mut self.hold {
-            // The operator's own books have what it shares.
+            // Buffers shared with the operator are already counted in its state.
             let groups = key_groups.as_ref().map_or(0, Vec::capacity);
             hold.grow(own_bytes([&rows]) + groups * size_of::<u16>())?;
         }
@@ -119,7 +119,7 @@ impl StateWriter {
         Ok(())
     }
 
-    /// Returns the tables that were added, and what they count in.
+    /// Returns the tables and their memory reservation.
     #[must_use]
     pub fn finish(self) -> (Vec<StateTable>, Option<Hold>) {
         (self.tables, self.hold)

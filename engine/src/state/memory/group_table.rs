@@ -1,4 +1,4 @@
-//! Groups by key: a dense number for each key, which columns of aggregates are indexed by.
+//! A hash table that maps group keys to dense ids, which index the columns of accumulators.
 
 use std::sync::Arc;
 
@@ -11,23 +11,24 @@ use super::pages::{Pages, Place, Texts};
 use super::partitioned_table::PartedTable;
 use crate::{Error, Result};
 
-/// Bytes of freed keys that are worth the effort of closing the gaps.
+/// Freed keys are compacted away only once they take this many bytes.
 const GAPS_BYTES_MIN: usize = 1 << 20;
 
-/// Gives keys dense ids. Reading does not consume, and ids can be freed and are used again.
+/// Assigns dense ids to keys. Unlike DataFusion's group table, it can be read without being
+/// consumed, and freed ids are reused.
 ///
-/// Keys lie side by side in Arrow's row format. Hashes are given, by
-/// [`hash_columns`](crate::hash::hash_columns), so that they are computed once for all uses.
-/// Without key columns there is one group, 0.
+/// Keys are stored contiguously in Arrow's row format. The caller supplies their
+/// [hashes](crate::hash::hash_columns), so that they are computed only once. Without key columns
+/// there is a single group, 0.
 pub(crate) struct GroupTable {
     converter: Option<RowConverter>,
-    /// Whether floats that are equal are one key, whatever their bits.
+    /// Whether equal floats are the same key even if their bits differ.
     joins_floats: bool,
-    /// The keys of the batch at hand, kept for its allocation.
+    /// The encoded keys of the current batch; retained to reuse the allocation.
     scratch: Option<Rows>,
     ids: PartedTable<u32>,
     hashes: Pages<u64>,
-    /// Where each id's key lies in `texts`.
+    /// The location of each id's key.
     places: Pages<Place>,
     texts: Texts,
     gaps_bytes: usize,
@@ -35,10 +36,10 @@ pub(crate) struct GroupTable {
 }
 
 impl GroupTable {
-    /// Starts without groups.
+    /// Creates an empty table.
     ///
     /// # Errors
-    /// `Invalid` where a key has a type that cannot be grouped by.
+    /// `Invalid` if a key type cannot be grouped.
     pub(crate) fn new(keys: &[FieldRef]) -> Result<Self> {
         let converter = if keys.is_empty() {
             None
@@ -61,24 +62,24 @@ impl GroupTable {
         })
     }
 
-    /// Starts without rows, which are the same only where nothing tells them apart, be it the sign of
-    /// a zero.
+    /// Creates an empty table of whole rows, which are equal only if identical: -0.0 differs from
+    /// 0.0.
     ///
     /// # Errors
-    /// `Invalid` where a column has a type that has no row format.
+    /// `Invalid` if a column type has no row format.
     pub(crate) fn of_rows(columns: &[FieldRef]) -> Result<Self> {
         Ok(Self { joins_floats: false, ..Self::new(columns)? })
     }
 
-    /// Returns a bound that all ids are below.
+    /// Returns an exclusive upper bound on the ids.
     pub(crate) fn id_bound(&self) -> usize {
         if self.converter.is_some() { self.hashes.len() } else { 1 }
     }
 
-    /// Finds the ids of `rows` rows and gives new keys new ones.
+    /// Looks up the id of each row's key into `found`, assigning ids to new keys.
     ///
     /// # Errors
-    /// `Compute` where the keys are of other types than the table's.
+    /// `Compute` if the key types differ from the table's.
     pub(crate) fn intern(
         &mut self,
         rows: usize,
@@ -134,11 +135,11 @@ impl GroupTable {
     /// Returns the keys of ids.
     ///
     /// # Errors
-    /// `Compute` where a key does not decode, which is a bug.
+    /// `Compute` if a key does not decode, which is a bug.
     pub(crate) fn keys(&self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
         let Some(converter) = &self.converter else { return Ok(Vec::new()) };
         let parser = converter.parser();
-        // In a loop of their own, many misses of the cache are waited for at once.
+        // A separate loop lets the CPU overlap the cache misses.
         let places: Vec<Place> = ids.iter().map(|id| self.places[*id as usize]).collect();
         let rows = places.into_iter().map(|place| parser.parse(self.texts.get(place)));
         converter
@@ -151,21 +152,21 @@ impl GroupTable {
         if self.converter.is_some() { self.hashes[id as usize] } else { 0 }
     }
 
-    /// Tells whether there are key columns.
+    /// Returns whether there are key columns.
     pub(crate) fn has_keys(&self) -> bool {
         self.converter.is_some()
     }
 
-    /// Tells whether an id is in use.
+    /// Returns whether an id is in use.
     #[inline]
     pub(crate) fn is_live(&self, id: u32) -> bool {
-        // Ids that are free have no bytes, as hardly any key does.
+        // A freed id has an empty key, which is rare for a live one.
         self.free.is_empty()
             || self.places[id as usize].length() > 0
             || self.ids.find(self.hash(id), |other| *other == id).is_some()
     }
 
-    /// Forgets a key; its id is given to another one later.
+    /// Removes a key. Its id will be reused.
     pub(crate) fn free(&mut self, id: u32) {
         let hash = self.hash(id);
         if let Ok(entry) = self.ids.find_entry(hash, |other| *other == id) {
@@ -187,7 +188,7 @@ impl GroupTable {
         self.gaps_bytes = 0;
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.texts.memory_bytes()
             + self.hashes.memory_bytes()
@@ -197,7 +198,7 @@ impl GroupTable {
     }
 }
 
-/// Makes floats that are equal have equal bytes, as they have equal hashes.
+/// Normalises zeros and NaNs, so that equal floats have equal bytes as well as equal hashes.
 pub(crate) fn normalise(column: &ArrayRef) -> ArrayRef {
     match column.data_type() {
         DataType::Float64 => {

@@ -1,4 +1,4 @@
-//! Numbers by a hash that many of them may have.
+//! A multimap from hashes to row numbers.
 
 use hashbrown::hash_table::Entry;
 
@@ -8,8 +8,8 @@ use super::partitioned_table::PartedTable;
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
 
-/// Finds numbers by their hash. Those of one hash are linked both ways, so that one of a million is
-/// taken out as fast as an only one.
+/// Finds row numbers by hash. Those with the same hash form a doubly linked list, so removal takes
+/// constant time however long the chain is.
 #[derive(Debug, Default)]
 pub(crate) struct Chains {
     /// The first number of each hash.
@@ -26,7 +26,7 @@ struct Link {
 }
 
 impl Chains {
-    /// Puts in a number that is not there.
+    /// Inserts a number that is not yet present.
     pub(crate) fn insert(&mut self, number: u32, hash: u64) {
         let Self { heads, links } = self;
         links.grow(number as usize + 1, || Link { hash: 0, before: NONE, after: NONE });
@@ -44,7 +44,7 @@ impl Chains {
         }
     }
 
-    /// Takes out a number that is there.
+    /// Removes a number that is present.
     pub(crate) fn remove(&mut self, number: u32) {
         let Link { hash, before, after } = self.links[number as usize];
         if after != NONE {
@@ -71,7 +71,7 @@ impl Chains {
         }
     }
 
-    /// Returns the bytes that it holds.
+    /// Returns the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.heads.memory_bytes() + self.links.memory_bytes()
     }

@@ -1,17 +1,17 @@
-//! Columns that grow page by page.
+//! Paged vectors, which grow without reallocating.
 //!
-//! A vector that becomes longer than its allocation is copied into a larger one, and both are held
-//! until that is done: with millions of groups that took as much memory again, and more time than
-//! the groups themselves. Pages stay where they are.
+//! A `Vec` that outgrows its allocation is copied, and both allocations exist during the copy. With
+//! millions of groups that doubles the memory and costs more time than the aggregation itself.
+//! Pages never move.
 
 use std::ops::{Index, IndexMut};
 
 const PAGE_BITS: u32 = 16;
 const PAGE_ITEMS: usize = 1 << PAGE_BITS;
-/// The bytes of a page of texts, unless one alone is longer.
+/// The size of a page of byte strings, unless a single string is longer.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// One value for each group, by its number.
+/// A paged vector, usually with one value per group id.
 #[derive(Debug)]
 pub(crate) struct Pages<T> {
     /// All but the last are full.
@@ -31,7 +31,7 @@ impl<T> Pages<T> {
         (self.pages.len() - 1) * PAGE_ITEMS + last
     }
 
-    /// Adds values that `make` returns until there are `len`.
+    /// Appends values from `make` until the length is `len`.
     pub(crate) fn grow(&mut self, len: usize, mut make: impl FnMut() -> T) {
         let mut missing = len.saturating_sub(self.len());
         while missing > 0 {
@@ -47,12 +47,12 @@ impl<T> Pages<T> {
         self.open_page().push(value);
     }
 
-    /// Returns all values, to be changed.
+    /// Returns a mutable iterator over all values.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.pages.iter_mut().flatten()
     }
 
-    /// Returns the last page, which has room. Only the first becomes larger as it is filled.
+    /// Returns the last page, adding one if it is full. Only the first page grows gradually.
     fn open_page(&mut self) -> &mut Vec<T> {
         let last = self.pages.len() - 1;
         if self.pages[last].len() < PAGE_ITEMS {
@@ -62,7 +62,7 @@ impl<T> Pages<T> {
         &mut self.pages[last + 1]
     }
 
-    /// Returns the bytes that it holds, without what its values have elsewhere.
+    /// Returns the allocated bytes, excluding any heap memory of the values.
     pub(crate) fn memory_bytes(&self) -> usize {
         let last = self.pages.last().map_or(0, Vec::capacity);
         ((self.pages.len() - 1) * PAGE_ITEMS + last) * size_of::<T>()
@@ -85,13 +85,13 @@ impl<T> IndexMut<usize> for Pages<T> {
     }
 }
 
-/// Byte strings side by side.
+/// An append-only arena of byte strings.
 #[derive(Debug, Default)]
 pub(crate) struct Texts {
     pages: Vec<Vec<u8>>,
 }
 
-/// Where a byte string lies.
+/// The location of a byte string in its arena.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Place {
     page: u32,
@@ -100,18 +100,18 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Returns the length of what lies there, in bytes.
+    /// Returns the length in bytes.
     pub(crate) fn length(self) -> usize {
         self.length as usize
     }
 }
 
 impl Texts {
-    /// Adds a text, of less than 4 GiB.
+    /// Appends a byte string of less than 4 GiB.
     pub(crate) fn push(&mut self, text: &[u8]) -> Place {
         let has_room = |page: &Vec<u8>| page.is_empty() || page.len() + text.len() <= PAGE_BYTES;
         if !self.pages.last().is_some_and(has_room) {
-            // Only the first becomes larger as it is filled.
+            // Only the first page grows gradually.
             let capacity = if self.pages.is_empty() { 0 } else { PAGE_BYTES.max(text.len()) };
             self.pages.push(Vec::with_capacity(capacity));
         }
@@ -122,19 +122,19 @@ impl Texts {
         Place { page: index as u32, start, length: text.len() as u32 }
     }
 
-    /// Returns a text.
+    /// Returns the byte string at `place`.
     #[inline]
     pub(crate) fn get(&self, place: Place) -> &[u8] {
         let start = place.start as usize;
         &self.pages[place.page as usize][start..start + place.length as usize]
     }
 
-    /// Returns the bytes of all texts.
+    /// Returns the total length of all byte strings.
     pub(crate) fn len_bytes(&self) -> usize {
         self.pages.iter().map(Vec::len).sum()
     }
 
-    /// Returns the bytes that it holds.
+    /// Returns the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.pages.iter().map(Vec::capacity).sum()
     }

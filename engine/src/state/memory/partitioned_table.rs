@@ -1,17 +1,17 @@
-//! A hash table that grows in parts.
+//! A hash table that is resized one partition at a time.
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::{AbsentEntry, Entry, OccupiedEntry};
 
 const PARTS: usize = 64;
-/// So many entries are in one part; a table that is small is dense.
+/// A table of up to this many entries has a single partition, which keeps it dense.
 const WHOLE_ENTRIES_MAX: usize = 1 << 16;
-/// The bits of a hash that tell its part: those that the parts themselves do not look at, which go
-/// by the lowest and the highest.
+/// Selects the partition by middle bits of the hash, because the partitions use the lowest and
+/// highest.
 const PART_SHIFT: u32 = 32;
 
-/// Entries by their hash. One large table holds what it had and twice as much again while it grows.
-/// The parts of this one grow one after the other.
+/// A hash table split into partitions that resize independently. A single large table would need
+/// three times its size while it doubles.
 #[derive(Debug)]
 pub(crate) struct PartedTable<T> {
     parts: Vec<HashTable<T>>,
@@ -24,8 +24,7 @@ impl<T> Default for PartedTable<T> {
 }
 
 impl<T> PartedTable<T> {
-    /// Returns the place of the entry with this hash that `is_same` takes; see
-    /// [`HashTable::entry`].
+    /// See [`HashTable::entry`].
     pub(crate) fn entry(
         &mut self,
         hash: u64,
@@ -46,14 +45,14 @@ impl<T> PartedTable<T> {
         self.part(hash).entry(hash, is_same, hash_of)
     }
 
-    /// Returns the entry with this hash that `is_same` takes; see [`HashTable::find`].
+    /// See [`HashTable::find`].
     #[inline]
     pub(crate) fn find(&self, hash: u64, is_same: impl FnMut(&T) -> bool) -> Option<&T> {
         self.parts[self.part_of(hash)].find(hash, is_same)
     }
 
-    /// Brings the places of hashes into the processor's cache, if the table is large. In a loop that does nothing else
-    /// many are fetched at once.
+    /// Prefetches the buckets of `hashes` if the table is large. A loop that does nothing else lets
+    /// the CPU overlap the cache misses.
     pub(crate) fn warm(&self, hashes: &[u64]) {
         if self.parts.len() > 1 {
             std::hint::black_box(
@@ -62,7 +61,7 @@ impl<T> PartedTable<T> {
         }
     }
 
-    /// Finds the entry with this hash that `is_same` takes; see [`HashTable::find_entry`].
+    /// See [`HashTable::find_entry`].
     pub(crate) fn find_entry(
         &mut self,
         hash: u64,
@@ -80,17 +79,17 @@ impl<T> PartedTable<T> {
         (hash >> PART_SHIFT) as usize & (self.parts.len() - 1)
     }
 
-    /// Returns the entries, in no order.
+    /// Returns the entries in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
         self.parts.iter().flatten()
     }
 
-    /// Drops the entries that `is_kept` does not take.
+    /// Keeps only the entries for which `is_kept` is true.
     pub(crate) fn retain(&mut self, mut is_kept: impl FnMut(&mut T) -> bool) {
         self.parts.iter_mut().for_each(|part| part.retain(&mut is_kept));
     }
 
-    /// Returns the bytes that it holds, without what its entries have elsewhere.
+    /// Returns the allocated bytes, excluding any heap memory of the entries.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.parts.iter().map(HashTable::allocation_size).sum()
     }

@@ -1,21 +1,21 @@
-//! Rows in an order, as byte strings that compare as the rows do.
+//! Sorted multisets of rows, encoded as byte strings that compare like the rows.
 
 use super::pages::{Place, Texts};
 
-/// Rows that are put in beside each other; more than these are divided.
+/// A sorted run with more rows than this is split.
 const RUN_ROWS_MAX: usize = 512;
-/// Bytes of rows that are gone which are worth the effort of closing the gaps.
+/// Removed rows are compacted away only once they take this many bytes.
 const GAPS_BYTES_MIN: usize = 1 << 20;
 
-/// One row, and how often it is there.
+/// A distinct row and its multiplicity.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RankedRow {
     pub(crate) place: Place,
-    /// Insertions less retractions: below 0 where it was taken back before it has come.
+    /// Insertions minus retractions; negative if a retraction arrived before its insertion.
     pub(crate) copies: i32,
 }
 
-/// The bytes of the rows of all groups.
+/// The arena for the encoded rows of all groups.
 #[derive(Debug, Default)]
 pub(crate) struct RowBytes {
     texts: Texts,
@@ -33,7 +33,7 @@ impl RowBytes {
         RankedRow { place: self.texts.push(row), copies }
     }
 
-    /// Counts the bytes of a group's rows as gone.
+    /// Marks the bytes of a group's rows as garbage.
     pub(crate) fn forget(&mut self, group: &RankedRows) {
         group.visit(|row| {
             self.gaps_bytes += row.place.length();
@@ -41,13 +41,12 @@ impl RowBytes {
         });
     }
 
-    /// Tells whether most of the bytes are of rows that are gone. They stay readable until
-    /// [`closed`](Self::closed).
+    /// Returns whether most bytes are garbage. They stay readable until [`closed`](Self::closed).
     pub(crate) fn has_gaps(&self) -> bool {
         self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.texts.len_bytes() / 2
     }
 
-    /// Returns the bytes of the rows of these groups alone, which know their new places.
+    /// Returns a new arena with only the rows of `groups`, and updates their locations.
     pub(crate) fn closed<'a>(&self, groups: impl Iterator<Item = &'a mut RankedRows>) -> Self {
         let mut closed = Self::default();
         for group in groups {
@@ -61,13 +60,13 @@ impl RowBytes {
         closed
     }
 
-    /// Returns the bytes that it holds.
+    /// Returns the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.texts.memory_bytes()
     }
 }
 
-/// The rows of one group in their order, each once. Most groups have one.
+/// The distinct rows of one group, in sort order. Most groups have a single row.
 #[derive(Debug, Default)]
 pub(crate) enum RankedRows {
     #[default]
@@ -78,16 +77,16 @@ pub(crate) enum RankedRows {
 
 #[derive(Debug, Default)]
 pub(crate) struct ManyRows {
-    /// Each in order and none empty; together they are in order.
+    /// Non-empty sorted runs whose concatenation is sorted.
     runs: Vec<Vec<RankedRow>>,
-    /// How many rows there are, each once.
+    /// The number of distinct rows.
     rows: usize,
-    /// How many there are, copies counted.
+    /// The sum of their multiplicities.
     copies: i64,
 }
 
 impl RankedRows {
-    /// Returns how many rows there are, copies counted.
+    /// Returns the number of rows, including duplicates.
     pub(crate) fn len(&self) -> i64 {
         match self {
             Self::None => 0,
@@ -96,7 +95,7 @@ impl RankedRows {
         }
     }
 
-    /// Tells whether nothing is known of any row.
+    /// Returns whether there are neither rows nor pending retractions.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(self, Self::None)
     }
@@ -109,12 +108,12 @@ impl RankedRows {
         }
     }
 
-    /// Tells whether a row would come behind all others, or is the last one.
+    /// Returns whether `row` sorts at or after the last row.
     pub(crate) fn is_behind(&self, bytes: &RowBytes, row: &[u8]) -> bool {
         self.last().is_none_or(|last| row >= bytes.get(last.place))
     }
 
-    /// Tells whether all rows that begin with these bytes would come behind all others.
+    /// Returns whether every row with the prefix `order` sorts after all present rows.
     pub(crate) fn ends_before(&self, bytes: &RowBytes, order: &[u8]) -> bool {
         self.last().is_some_and(|last| {
             let last = bytes.get(last.place);
@@ -122,7 +121,7 @@ impl RankedRows {
         })
     }
 
-    /// Tells whether anything is known of a row.
+    /// Returns whether `row` has a non-zero multiplicity.
     pub(crate) fn contains(&self, bytes: &RowBytes, row: &[u8]) -> bool {
         match self {
             Self::None => false,
@@ -131,8 +130,8 @@ impl RankedRows {
         }
     }
 
-    /// Adds so many copies of a row, or takes them away. Returns the row with the copies that it has
-    /// then. Its place stays readable until the gaps are [closed](RowBytes::closed).
+    /// Adds `copies`, which may be negative, to the multiplicity of `row` and returns the result.
+    /// Its bytes stay readable until the arena is [compacted](RowBytes::closed).
     pub(crate) fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) -> RankedRow {
         match self {
             Self::None => {
@@ -166,7 +165,7 @@ impl RankedRows {
         }
     }
 
-    /// Takes away one copy of the last row.
+    /// Removes one copy of the last row.
     pub(crate) fn pop(&mut self, bytes: &mut RowBytes) {
         let last = match self {
             Self::None => return,
@@ -181,7 +180,7 @@ impl RankedRows {
         if last.copies != 0 {
             return;
         }
-        // Its bytes stay until the gaps are closed.
+        // Its bytes remain until the arena is compacted.
         bytes.gaps_bytes += last.place.length();
         match self {
             Self::Many(many) if many.rows > 1 => {
@@ -192,7 +191,7 @@ impl RankedRows {
         }
     }
 
-    /// Visits the rows in order for as long as `visit` says so.
+    /// Visits the rows in order while `visit` returns true.
     pub(crate) fn visit(&self, mut visit: impl FnMut(&RankedRow) -> bool) {
         match self {
             Self::None => {}
@@ -229,11 +228,11 @@ impl RankedRows {
         (earlier.iter().flatten().chain(before).rev(), after.iter().chain(later.iter().flatten()))
     }
 
-    /// Returns an estimate of the bytes that it holds beside itself.
+    /// Returns an estimate of its heap memory.
     pub(crate) fn memory_bytes(&self) -> usize {
         match self {
             Self::None | Self::One(_) => 0,
-            // Runs are half full at least, mostly.
+            // Runs are usually at least half full.
             Self::Many(many) => {
                 size_of::<ManyRows>()
                     + size_of::<Vec<RankedRow>>()
@@ -244,7 +243,7 @@ impl RankedRows {
 }
 
 impl ManyRows {
-    /// Returns the run of a row, and where it is there or would be.
+    /// Returns the run that `row` belongs to, and the result of a binary search within it.
     fn search(&self, bytes: &RowBytes, row: &[u8]) -> (usize, Result<usize, usize>) {
         let is_before =
             |run: &Vec<RankedRow>| run.last().is_some_and(|last| bytes.get(last.place) < row);

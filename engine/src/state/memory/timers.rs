@@ -1,11 +1,11 @@
-//! When to look at which entries of an operator's state.
+//! Timers for the entries of an operator's state.
 
 use std::collections::BTreeMap;
 
 use crate::time::TimestampMs;
 
-/// Ids by the times at which they are due. They are not saved: each follows from its entry, and whoever restores
-/// that sets it again, so the two cannot disagree.
+/// Entry ids by due time. Timers are not checkpointed: an operator derives them from its entries on
+/// restore, so the two cannot disagree.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     ids: BTreeMap<TimestampMs, Vec<u32>>,
@@ -18,7 +18,7 @@ impl Timers {
         self.len += 1;
     }
 
-    /// Takes those out that are due by `now`, earliest first.
+    /// Removes and returns the ids that are due by `now`, earliest first.
     pub(crate) fn take_due(&mut self, now: TimestampMs) -> Vec<u32> {
         let due: Vec<u32> =
             self.ids.extract_if(..=now, |_, _| true).flat_map(|(_, ids)| ids).collect();
@@ -26,7 +26,7 @@ impl Timers {
         due
     }
 
-    /// Returns an estimate of the bytes that it holds: nodes and lists are half full at least.
+    /// Returns an estimate of the memory in use, assuming half-full nodes and vectors.
     pub(crate) fn memory_bytes(&self) -> usize {
         2 * (self.ids.len() * size_of::<(TimestampMs, Vec<u32>)>() + self.len * size_of::<u32>())
     }

@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use crate::batch::record_batch;
 use crate::{Error, Result};
 
-/// Puts columns without names together.
+/// Creates a batch whose columns have generated names.
 pub(crate) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
     let fields: Vec<_> = columns
         .iter()
@@ -19,7 +19,7 @@ pub(crate) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
         .map_err(|error| Error::compute("put states together", error))
 }
 
-/// Returns a column of the state that must be of 64-bit integers.
+/// Returns column `index` of a state table, which must be `Int64`.
 pub(crate) fn numbers(rows: &RecordBatch, index: usize) -> Result<Int64Array> {
     let found = rows.columns().get(index).cloned();
     found
@@ -31,7 +31,7 @@ pub(crate) fn numbers(rows: &RecordBatch, index: usize) -> Result<Int64Array> {
         })
 }
 
-/// Puts a column behind those of a batch.
+/// Appends a non-nullable column to a batch.
 pub(crate) fn with_column(rows: RecordBatch, name: &str, column: ArrayRef) -> Result<RecordBatch> {
     let (schema, mut columns, _) = rows.into_parts();
     let mut fields = schema.fields().to_vec();

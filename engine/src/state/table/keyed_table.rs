@@ -1,4 +1,4 @@
-//! Keys that outlive checkpoints.
+//! The keys of a state table, with change tracking and TTL.
 
 use std::time::Duration;
 
@@ -13,23 +13,26 @@ use crate::state::memory::pages::Pages;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
 
-/// The time of a key that was saved without a time to live: the first sweep counts as its last write.
+/// The write time of a key that was saved without a TTL. The first sweep replaces it.
 const UNKNOWN: TimestampMs = TimestampMs::MIN;
 
-/// Gives keys dense ids, and knows which of them have changed since the last snapshot and which have expired.
-/// Its user keeps the values in columns by id, and says when it changes one.
+/// Assigns dense ids to keys, and tracks which have changed since the last snapshot and which have
+/// expired. The owner stores the values in columns indexed by id and [marks](Self::mark) changes.
+///
+/// It is written as a keyed delta whose slots are the ids. With a TTL, the time of the last write
+/// is appended as the column `$written`.
 pub(crate) struct KeyedTable {
     name: &'static str,
     version: u16,
     keys: GroupTable,
     changed: ChangedSlots,
     ttl: Option<Ttl>,
-    /// When each key was written last, where there is a time to live.
+    /// The time of each key's last write; empty without a TTL.
     written: Pages<TimestampMs>,
 }
 
 impl KeyedTable {
-    /// Makes the table that has this name and layout in checkpoints.
+    /// Creates a table that is checkpointed under `name` and `version`.
     pub(crate) fn new(
         name: &'static str,
         version: u16,
@@ -40,7 +43,7 @@ impl KeyedTable {
         Self { name, version, keys, changed, ttl: ttl.map(Ttl::new), written }
     }
 
-    /// Returns a bound that all ids are below.
+    /// Returns an exclusive upper bound on the ids.
     pub(crate) fn id_bound(&self) -> usize {
         self.keys.id_bound()
     }
@@ -65,14 +68,14 @@ impl KeyedTable {
         self.keys.keys(ids)
     }
 
-    /// Returns which of `count` key groups keys are in; without key columns, the first.
+    /// Returns the key group of each id, out of `count`; 0 if there are no key columns.
     pub(crate) fn key_groups(&self, ids: &[u32], count: u16) -> Vec<u16> {
         let group =
             |id: &u32| if self.keys.has_keys() { key_group(self.keys.hash(*id), count) } else { 0 };
         ids.iter().map(group).collect()
     }
 
-    /// Notes that the values of keys change.
+    /// Marks keys as changed.
     #[inline]
     pub(crate) fn mark(&mut self, ids: &[u32]) {
         for id in ids {
@@ -80,7 +83,7 @@ impl KeyedTable {
         }
     }
 
-    /// Lets the time to live of keys begin anew.
+    /// Restarts the TTL of keys.
     pub(crate) fn renew(&mut self, ids: &[u32], now: TimestampMs) {
         let Some(ttl) = &mut self.ttl else { return };
         ttl.plan(now);
@@ -90,24 +93,24 @@ impl KeyedTable {
         self.mark(ids);
     }
 
-    /// Forgets a key; its id is given to another one later.
+    /// Removes a key. Its id will be reused.
     pub(crate) fn free(&mut self, id: u32) {
         self.keys.free(id);
         self.changed.mark(id);
     }
 
-    /// Tells whether keys have a time to live. No operator takes a row back before it has emitted it, so where they do, a
-    /// row that is taken back and is not there has expired.
+    /// Returns whether keys have a TTL. No operator retracts a row before emitting it, so with a
+    /// TTL a retraction of an unknown row means that the row has expired.
     pub(crate) fn expires(&self) -> bool {
         self.ttl.is_some()
     }
 
-    /// Returns when to ask for keys that have [expired](Self::expired).
+    /// Returns when [`expired`](Self::expired) should next be called.
     pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
         self.ttl.as_ref()?.next_sweep()
     }
 
-    /// Returns the keys that have outlived their time, to be freed.
+    /// Returns the keys whose TTL has elapsed. The caller frees them.
     pub(crate) fn expired(&mut self, now: TimestampMs) -> Vec<u32> {
         let Some(ttl) = &mut self.ttl else { return Vec::new() };
         let old = ttl.sweep(now);
@@ -123,7 +126,8 @@ impl KeyedTable {
         expired
     }
 
-    /// Begins a snapshot: writes tombstones, and returns the keys that are to be [saved](Self::save).
+    /// Begins a snapshot: writes tombstones, and returns the keys that are to be
+    /// [saved](Self::save).
     pub(crate) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
         let (void, mut ids) = self.changed.take(self.keys.id_bound());
         writer.tombstones(self.name, self.version, &void)?;
@@ -131,7 +135,7 @@ impl KeyedTable {
         Ok(ids)
     }
 
-    /// Saves rows, each of the key at its place in `ids`.
+    /// Writes rows into the delta; row `n` belongs to the key `ids[n]`.
     pub(crate) fn save(
         &self,
         ids: &[u32],
@@ -148,7 +152,7 @@ impl KeyedTable {
         writer.delta(self.name, self.version, rows, key_groups, slots)
     }
 
-    /// Takes a snapshot that has no rows.
+    /// Takes an empty snapshot, deleting all saved rows.
     pub(crate) fn save_nothing(&mut self, writer: &mut StateWriter) -> Result<()> {
         writer.tombstones(self.name, self.version, &self.changed.take(0).0)
     }
@@ -162,7 +166,7 @@ impl KeyedTable {
         Ok(batches.map(|mut rows| (take_times(&mut rows), rows)).collect())
     }
 
-    /// Notes when keys were written that have come back from a checkpoint.
+    /// Restores the write times of keys from a checkpoint.
     pub(crate) fn restore_times(&mut self, ids: &[u32], times: Option<&Int64Array>) {
         for (id, time) in ids.iter().zip(times.into_iter().flat_map(Int64Array::values)) {
             if *time != UNKNOWN {
@@ -171,7 +175,7 @@ impl KeyedTable {
         }
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.keys.memory_bytes() + self.written.memory_bytes()
     }

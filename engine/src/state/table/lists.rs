@@ -1,4 +1,5 @@
-//! Lists that grow at their end and go as a whole, such as the rows of a window.
+//! Incremental checkpoints of lists that only grow and are dropped whole, such as the rows of a
+//! window.
 
 use std::ops::Range;
 
@@ -8,10 +9,11 @@ use super::slots::SlotSet;
 use crate::Result;
 use crate::state::StateWriter;
 
-/// What checkpoints have of one list. Whoever changes the list otherwise than by appending resets it.
+/// How much of one list is in checkpoints. Reset it after any change other than an append.
 ///
-/// The first snapshot that sees a list has it in full, as most are gone by the next and then cost nothing any more. One
-/// that stays gets a slot, and from then on only what was appended is written.
+/// The first snapshot writes a list in full, because most lists are gone by the next one and then
+/// need no tombstone. A list that survives gets a slot, and later snapshots write only appended
+/// items.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) enum Saved {
     #[default]
@@ -24,7 +26,7 @@ pub(crate) enum Saved {
 }
 
 impl Saved {
-    /// Returns which of the list's items the snapshot that is under way has to write.
+    /// Returns the range of items that the current snapshot must write.
     pub(crate) fn take_unsaved(&mut self, length: usize) -> Range<usize> {
         match self {
             Self::Nothing | Self::InFull => 0..length,
@@ -33,12 +35,12 @@ impl Saved {
     }
 }
 
-/// The lists that make up one table of a checkpoint. Their items stay with their user.
+/// Writes a set of append-only lists as one state table. The owner stores the items.
 #[derive(Debug)]
 pub(crate) struct Lists {
     name: &'static str,
     version: u16,
-    /// Those of the last snapshot, rising.
+    /// The slots of the last snapshot, ascending.
     slots: Vec<u64>,
     next_slot: u64,
 }
@@ -48,7 +50,7 @@ impl Lists {
         Self { name, version, slots: Vec::new(), next_slot: 0 }
     }
 
-    /// Begins a snapshot of these lists, and voids what was written of all others.
+    /// Begins a snapshot of `lists`, and writes tombstones for those that no longer exist.
     pub(crate) fn begin<'a>(
         &mut self,
         lists: impl Iterator<Item = &'a mut Saved>,
@@ -74,7 +76,8 @@ impl Lists {
         writer.tombstones(self.name, self.version, &void)
     }
 
-    /// Writes [unsaved](Saved::take_unsaved) rows of a list. Without key groups every subtask gets them back.
+    /// Writes the [unsaved](Saved::take_unsaved) rows of a list. Without key groups, every subtask
+    /// receives them on restore.
     pub(crate) fn write(
         &self,
         saved: Saved,

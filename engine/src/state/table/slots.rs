@@ -1,8 +1,8 @@
-//! Which parts of a table have changed.
+//! Change tracking for deltas.
 //!
-//! A slot is a number by which one subtask knows some rows of its state: a group's id, a row's place. Deltas
-//! replace rows by their slots, so whoever merges them needs to know nothing of keys. The numbers mean
-//! nothing to the next attempt, whose first delta has all rows.
+//! A slot is a number by which one subtask identifies some rows of its state, such as a group id or
+//! a row position. Deltas replace rows by slot, so merging them needs no knowledge of keys. Slots
+//! are local to an attempt: the first delta of the next attempt contains all rows.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use arrow::datatypes::UInt64Type;
 
 use crate::{Error, Result};
 
-/// Slots, as ranges that rise and do not touch.
+/// A set of slots, as ascending, non-adjacent ranges.
 #[derive(Debug, Default)]
 pub(crate) struct SlotSet(Vec<Range<u64>>);
 
@@ -27,7 +27,7 @@ impl SlotSet {
         set
     }
 
-    /// Adds slots that do not begin before the last ones did.
+    /// Adds a range that does not start before the last one.
     pub(crate) fn push(&mut self, slots: Range<u64>) {
         match self.0.last_mut() {
             _ if slots.is_empty() => {}
@@ -51,7 +51,7 @@ impl SlotSet {
             .map_err(|error| Error::compute("write tombstones", error))
     }
 
-    /// Adds what [`to_rows`](Self::to_rows) has returned.
+    /// Adds the ranges in a batch from [`to_rows`](Self::to_rows).
     pub(crate) fn add_rows(&mut self, rows: &RecordBatch) -> Result<()> {
         let added = numbers(rows.columns().first())?.iter().zip(numbers(rows.columns().last())?);
         let mut all = std::mem::take(&mut self.0);
@@ -69,7 +69,8 @@ pub(crate) fn numbers(column: Option<&ArrayRef>) -> Result<&[u64]> {
     }
 }
 
-/// The ids of a table that have changed since its last snapshot. Costs nothing before the first one.
+/// The ids of a table that have changed since its last snapshot. It has no cost before the first
+/// one.
 #[derive(Debug, Default)]
 pub(crate) struct ChangedSlots {
     /// The slots that the last snapshot had.
@@ -85,7 +86,7 @@ impl ChangedSlots {
         self.first + u64::from(id)
     }
 
-    /// Notes a change. Ids that are new need none.
+    /// Marks an id as changed. New ids need no mark.
     #[inline]
     pub(crate) fn mark(&mut self, id: u32) {
         if self.slot(id) < self.saved.end {
@@ -94,12 +95,13 @@ impl ChangedSlots {
         }
     }
 
-    /// Notes that the first ids are gone, and that the others have fallen by as many.
+    /// Records that the first `count` ids were removed and the others shifted down by `count`.
     pub(crate) fn drop_first(&mut self, count: usize) {
         self.first += count as u64;
     }
 
-    /// Returns the slots whose saved rows are void, and the ids below `bound` that are to be saved, in order.
+    /// Returns the slots that need tombstones, and the ascending ids below `bound` that must be
+    /// written.
     pub(crate) fn take(&mut self, bound: usize) -> (SlotSet, Vec<u32>) {
         let present = self.first..self.first + bound as u64;
         let saved = std::mem::replace(&mut self.saved, present.clone());
@@ -118,7 +120,7 @@ impl ChangedSlots {
     }
 }
 
-/// The slots of rows that never change while they wait: each is written once, and voided once.
+/// The slots of immutable buffered rows: each is written once and deleted once.
 #[derive(Debug, Default)]
 pub(crate) struct RowSlots {
     next: u64,
@@ -128,14 +130,14 @@ pub(crate) struct RowSlots {
 }
 
 impl RowSlots {
-    /// Returns the first of the slots for new rows.
+    /// Allocates slots for new rows and returns the first.
     pub(crate) fn issue(&mut self, rows: usize) -> u64 {
         let first = self.next;
         self.next += rows as u64;
         first
     }
 
-    /// Notes that rows are gone, which were issued together.
+    /// Records the removal of rows whose slots were allocated together.
     #[inline]
     pub(crate) fn release(&mut self, slots: Range<u64>) {
         if slots.start < self.unsaved {
@@ -143,7 +145,7 @@ impl RowSlots {
         }
     }
 
-    /// Returns the slots whose saved rows are void, and the slot from which rows are to be saved.
+    /// Returns the slots that need tombstones, and the first slot that must be written.
     pub(crate) fn take(&mut self) -> (SlotSet, u64) {
         (
             SlotSet::of(std::mem::take(&mut self.void)),
@@ -152,7 +154,7 @@ impl RowSlots {
     }
 }
 
-/// Returns the places of the bits that are set.
+/// Returns the positions of the set bits.
 fn ones(words: &[u64]) -> impl Iterator<Item = u64> {
     words.iter().zip((0_u64..).step_by(64)).flat_map(|(word, first)| {
         let rests = std::iter::successors(Some(*word), |rest| Some(rest & rest.wrapping_sub(1)));

@@ -1,4 +1,4 @@
-//! State that is dropped some time after it was last written.
+//! State time to live (TTL): entries expire some time after their last write.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use crate::state::table::columns::with_column;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// How often old state is looked for within its time to live.
+/// The number of sweeps for expired state per TTL period.
 const SWEEPS_PER_TTL: i64 = 4;
 /// The last column of a table that is saved with a time to live.
 const WRITTEN: &str = "$written";
 
-/// A time to live, and when to look for what has outlived it.
+/// A TTL and the schedule of the sweeps that enforce it.
 #[derive(Debug)]
 pub(crate) struct Ttl {
     length_ms: i64,
@@ -36,20 +36,20 @@ impl Ttl {
         self.next_sweep
     }
 
-    /// Makes sure that another sweep comes.
+    /// Schedules a sweep unless one is pending.
     pub(crate) fn plan(&mut self, now: TimestampMs) {
         let next = now.saturating_add(self.interval_ms());
         self.next_sweep.get_or_insert(next);
     }
 
-    /// Begins a sweep. Returns the time up to which what was written is old.
+    /// Begins a sweep. Entries written at or before the returned time have expired.
     pub(crate) fn sweep(&mut self, now: TimestampMs) -> TimestampMs {
         self.next_sweep = None;
         now.saturating_sub(self.length_ms)
     }
 }
 
-/// Adds when each row was written.
+/// Appends the write time of each row.
 pub(crate) fn with_times(
     rows: RecordBatch,
     times: impl Iterator<Item = TimestampMs>,
@@ -57,8 +57,8 @@ pub(crate) fn with_times(
     with_column(rows, WRITTEN, Arc::new(Int64Array::from_iter_values(times)))
 }
 
-/// Prepares rows that are saved without times. A last column of the user's that has the name of the
-/// times is renamed; saved columns are restored by position.
+/// Prepares rows that are saved without write times. A last user column named `$written` is
+/// renamed, which is safe because columns are restored by position.
 pub(crate) fn without_times(rows: RecordBatch) -> Result<RecordBatch> {
     if !ends_with_times(&rows) {
         return Ok(rows);

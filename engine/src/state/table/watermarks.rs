@@ -1,4 +1,4 @@
-//! How far event time has passed for an operator, also in checkpoints.
+//! The checkpointed watermark of an operator.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,43 +16,47 @@ use crate::{Error, Result};
 const NAME: &str = "passed";
 const VERSION: u16 = 2;
 
-/// What has passed: what lies at or below it is late, or has been emitted.
+/// An operator's event-time progress per key group. Times at or below it are late, or have already
+/// been emitted.
 ///
-/// It is the same for all keys of a subtask, but not for all subtasks, since each learns in its own
-/// time which of its inputs are idle. So where a restore puts keys of several together, each key
-/// group keeps what had passed for it, until that has passed for all: what would have been taken
-/// without the failure is taken, and what was late stays so.
+/// Normally all key groups of a subtask share one value. Subtasks can differ, because each learns
+/// at a different moment which of its inputs are idle. After a restore that merges key groups from
+/// several subtasks, each group keeps its own value until the others catch up. The same rows are
+/// therefore accepted or dropped as without the failure.
+///
+/// State: the list `passed`, version 2. Columns: the watermark, then the start and end of a range
+/// of key groups.
 #[derive(Debug)]
 pub(crate) struct Passed {
     all: TimestampMs,
-    /// The key groups for which more has passed.
+    /// The key groups whose watermark is above `all`.
     ahead: BTreeMap<u16, TimestampMs>,
     own: Range<u16>,
     key_group_count: u16,
 }
 
 impl Passed {
-    /// Starts at the beginning of time.
+    /// Starts with the minimum watermark for `key_groups`.
     pub(crate) fn new(key_groups: Range<u16>, key_group_count: u16) -> Self {
         Self { all: TimestampMs::MIN, ahead: BTreeMap::new(), own: key_groups, key_group_count }
     }
 
-    /// Returns what has passed for all keys.
+    /// Returns the minimum over all key groups.
     pub(crate) fn for_all(&self) -> TimestampMs {
         self.all
     }
 
-    /// Returns what has passed for some keys at least.
+    /// Returns the maximum over all key groups.
     pub(crate) fn for_some(&self) -> TimestampMs {
         self.ahead.values().copied().max().unwrap_or(self.all)
     }
 
-    /// Tells whether the same has passed for all keys.
+    /// Returns whether all key groups have the same watermark.
     pub(crate) fn is_even(&self) -> bool {
         self.ahead.is_empty()
     }
 
-    /// Returns what has passed for keys of this hash.
+    /// Returns the watermark of the key group of `hash`.
     pub(crate) fn for_hash(&self, hash: u64) -> TimestampMs {
         if self.is_even() {
             return self.all;
@@ -61,13 +65,13 @@ impl Passed {
         self.ahead.get(&group).copied().unwrap_or(self.all)
     }
 
-    /// Lets time pass. It never goes back.
+    /// Raises every watermark to at least `to`.
     pub(crate) fn advance(&mut self, to: TimestampMs) {
         self.all = self.all.max(to);
         self.ahead.retain(|_, passed| *passed > self.all);
     }
 
-    /// Writes what has passed for the subtask's key groups.
+    /// Writes the watermarks of the subtask's key groups.
     pub(crate) fn write(&self, writer: &mut StateWriter) -> Result<()> {
         let mut ranges: Vec<(Range<u16>, TimestampMs)> = Vec::new();
         for group in self.own.clone() {
@@ -88,7 +92,7 @@ impl Passed {
         writer.list(NAME, VERSION, part(columns, ranges.len())?)
     }
 
-    /// Takes back what had passed for the key groups that are now the subtask's own.
+    /// Restores the watermarks of the key groups that the subtask now owns.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         let mut by_group: BTreeMap<u16, TimestampMs> = BTreeMap::new();
         for rows in state.list(NAME, VERSION)? {

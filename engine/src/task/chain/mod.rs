@@ -1,4 +1,4 @@
-//! The operators of one task, run one after the other without queues between them.
+//! The operator chain of a task: operators that run in sequence without queues between them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,35 +21,37 @@ pub(crate) struct Chain {
     links: Vec<Link>,
     follows_clock: bool,
     subtask: usize,
-    /// The processing time of the step that is under way.
+    /// The processing time of the current step.
     now: TimestampMs,
-    /// What is left of it, and the operator that is told next.
+    /// The rest of the current step, and the operator that receives it next.
     rest: Option<(Step, usize)>,
 }
 
-/// What the operators are told. Each learns of it once the one before has said its last word on it.
+/// An event that travels down the chain. Each operator receives it after all output that the
+/// previous operator emitted for it.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// Rows have come at a port.
+    /// A batch on an input port.
     Rows(usize, Batch),
     Watermark(Watermark),
-    /// Timers of processing time may be due. Behind one that raises the watermark they stay so, for the next step.
+    /// Processing-time timers may be due. After an operator that advances the watermark, they stay
+    /// due until the next step.
     Timers,
-    /// What has been gathered is wanted.
+    /// Buffered changes must be emitted.
     Flush,
     /// A port of the first operator has ended.
     PortEnded(usize),
-    /// All have: so does the input of the others.
+    /// All ports have ended, which ends the input of the later operators.
     Ended,
 }
 
-/// What comes of a step.
+/// An output of a step.
 #[derive(Debug)]
 pub(crate) enum Emitted {
     Rows(Batch),
-    /// It is above those before.
+    /// A watermark above all previous ones.
     Watermark(Watermark),
-    /// An operator has much to do; the task may see to other things before it goes on.
+    /// An operator has paused, so the task may yield before it continues.
     Pause,
 }
 
@@ -77,7 +79,7 @@ struct Link {
 }
 
 impl Chain {
-    /// Builds the operators and gives each its state back.
+    /// Builds the operators and restores their state.
     pub(crate) fn build(
         nodes: &[OperatorNode],
         context: &OperatorContext,
@@ -112,7 +114,7 @@ impl Chain {
         })
     }
 
-    /// Returns what measures each operator.
+    /// Returns the meter of each operator.
     pub(crate) fn meters(&self) -> Vec<Arc<Meter>> {
         self.links.iter().map(|link| Arc::clone(&link.meter)).collect()
     }
@@ -124,15 +126,15 @@ impl Chain {
         Ports(accepted.fold(0, |ports, port| ports | 1 << port))
     }
 
-    /// Begins a step. The one before has been [pulled](Self::pull) to its end.
+    /// Begins a step. The previous one must have been [pulled](Self::pull) to its end.
     pub(crate) fn begin(&mut self, step: Step, now: TimestampMs) {
         debug_assert!(self.rest.is_none() && self.links.iter().all(|link| link.output.is_empty()));
         let first = usize::from(matches!(step, Step::Ended));
         (self.rest, self.now) = (Some((step, first)), now);
     }
 
-    /// Goes on with the step until something comes of it; `None` at its end. The last operator that has
-    /// something to hand on is served first, so that little waits between them.
+    /// Continues the step until it has an output; `None` at its end. The last operator with pending
+    /// output is served first, so that little is buffered between operators.
     pub(crate) fn pull(&mut self) -> Result<Option<Emitted>> {
         loop {
             let emitted = match self.links.iter().rposition(|link| !link.output.is_empty()) {
@@ -148,7 +150,7 @@ impl Chain {
         }
     }
 
-    /// Does all of a step and returns its rows.
+    /// Runs a whole step and returns its rows.
     pub(crate) fn run(&mut self, step: Step, now: TimestampMs) -> Result<Vec<Batch>> {
         self.begin(step, now);
         let mut rows = Vec::new();
@@ -160,7 +162,8 @@ impl Chain {
         Ok(rows)
     }
 
-    /// Hands one batch of an operator to the next one, or resumes it where it has none.
+    /// Forwards one pending batch of an operator to the next, or resumes the operator if it has
+    /// none.
     fn hand_on(&mut self, index: usize) -> Result<Option<Emitted>> {
         let Link { operator, output, meter, .. } = &mut self.links[index];
         let Some(batch) = output.drain().next() else {
@@ -172,7 +175,7 @@ impl Chain {
         self.tell(Step::Rows(0, batch), index + 1)
     }
 
-    /// Tells an operator of a step; behind the last one it comes out.
+    /// Delivers a step to an operator. After the last operator, it becomes the chain's output.
     fn tell(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
         let Some(link) = self.links.get_mut(index) else {
             return Ok(match step {
@@ -187,7 +190,7 @@ impl Chain {
         Ok(None)
     }
 
-    /// Tells whether the watermark that comes out follows from the clock: it rises also where the
+    /// Returns whether the output watermark derives from the clock, and so advances even if the
     /// input is idle.
     pub(crate) fn follows_clock(&self) -> bool {
         self.follows_clock
@@ -198,7 +201,7 @@ impl Chain {
         self.links.iter().filter_map(|link| link.operator.next_timer()).min()
     }
 
-    /// Tells whether no further row makes a difference to what comes out.
+    /// Returns whether no further input can change the output.
     pub(crate) fn is_satisfied(&self) -> bool {
         self.links.iter().any(|link| link.operator.is_satisfied())
     }
@@ -219,7 +222,7 @@ impl Chain {
         Ok(snapshot)
     }
 
-    /// Returns what each operator holds, and has its meter show that.
+    /// Returns the memory of each operator, and updates its meter.
     pub(crate) fn memory(&self) -> impl Iterator<Item = Holding> {
         self.links.iter().map(|link| {
             let bytes = link.operator.memory_bytes();
@@ -228,7 +231,7 @@ impl Chain {
         })
     }
 
-    /// Returns what the operators have dropped or found odd.
+    /// Returns the sum of the operators' counts of dropped and anomalous rows.
     pub(crate) fn counts(&self) -> Counts {
         let mut counts = Counts::default();
         self.links.iter().for_each(|link| counts += link.operator.counts());
@@ -237,7 +240,8 @@ impl Chain {
 }
 
 impl Link {
-    /// Tells the operator of a step, and returns what the next one is told after the rows that come of it.
+    /// Delivers a step to the operator. Returns the step for the next operator, which follows the
+    /// emitted rows.
     fn tell(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
         let Self { operator, output, meter, .. } = self;
         match step {
@@ -263,7 +267,7 @@ impl Link {
         }
     }
 
-    /// Returns a watermark of the output where it is above those before.
+    /// Returns the output watermark if it has advanced.
     fn rise(&mut self, to: Option<Watermark>) -> Option<Watermark> {
         let risen = to.filter(|watermark| *watermark > self.watermark)?;
         self.watermark = risen;

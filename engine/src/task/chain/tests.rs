@@ -97,7 +97,7 @@ impl Operator for Gathers {
     }
 }
 
-/// Makes a chain of two, `a` and `b`, of which the first holds the watermark back by 10.
+/// Creates a chain of two, `a` and `b`, of which the first holds the watermark back by 10.
 fn two(told: &Told, timers: [Option<TimestampMs>; 2]) -> Chain {
     let link = |name, late_by, timer| Link {
         id: OperatorId(0),

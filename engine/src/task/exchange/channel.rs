@@ -1,4 +1,4 @@
-//! The queue between two subtasks: first in first out, bounded in bytes, one sender, one receiver.
+//! The FIFO channel between two subtasks: one sender, one receiver, bounded in bytes.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -8,11 +8,11 @@ use std::task::{Context, Poll, Waker};
 use crate::task::Message;
 use crate::{Error, Result};
 
-/// What a message costs that carries no rows, in bytes, so that these are bounded too.
+/// The minimum size charged for a message, so that control messages are bounded too.
 const CONTROL_BYTES: usize = 64;
 
-/// Makes a channel that takes messages while fewer than `capacity_bytes` are queued; the last one
-/// taken may go over it, so that a batch of any size passes.
+/// Creates a channel that accepts messages while fewer than `capacity_bytes` are queued. The last
+/// message may exceed the capacity, so a batch of any size passes.
 #[must_use]
 pub fn channel(capacity_bytes: usize) -> (Sender, Receiver) {
     let queue = Arc::new(Mutex::new(Queue { capacity_bytes, ..Queue::default() }));
@@ -23,7 +23,7 @@ pub fn channel(capacity_bytes: usize) -> (Sender, Receiver) {
 #[derive(Debug)]
 pub struct Sender {
     queue: Arc<Mutex<Queue>>,
-    /// Whether what is queued goes to another process.
+    /// Whether the receiver is in another process.
     leaves: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct Receiver {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Each with what it costs.
+    /// Each message with its size.
     messages: VecDeque<(Message, usize)>,
     bytes: usize,
     capacity_bytes: usize,
@@ -46,7 +46,7 @@ struct Queue {
 }
 
 fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    // Nothing panics while the lock is held, and a queue is whole between any two statements.
+    // Nothing panics while the lock is held, so a poisoned lock still has consistent data.
     queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -61,7 +61,7 @@ impl Sender {
     /// Sends a message, waiting while the queue is full.
     ///
     /// # Errors
-    /// `Closed` where the receiver is gone.
+    /// `Closed` if the receiver is gone.
     pub async fn send(&mut self, message: Message) -> Result<()> {
         poll_fn(|context| self.poll_ready(context)).await?;
         let cost = cost(&message);
@@ -75,17 +75,17 @@ impl Sender {
         Ok(())
     }
 
-    /// Notes that what is queued goes to another process.
+    /// Marks the receiver as being in another process.
     pub(crate) fn leave(&mut self) {
         self.leaves = true;
     }
 
-    /// Returns the bytes that are queued and go to another process.
+    /// Returns the queued bytes if the receiver is in another process, and otherwise 0.
     pub(crate) fn leaving_bytes(&self) -> usize {
         if self.leaves { lock(&self.queue).bytes } else { 0 }
     }
 
-    /// Tells whether the receiver has taken everything and waits for more.
+    /// Returns whether the receiver has taken everything and waits for more.
     #[must_use]
     pub fn is_drained(&self) -> bool {
         lock(&self.queue).messages.is_empty()
@@ -111,12 +111,12 @@ impl Receiver {
         lock(&self.queue).bytes
     }
 
-    /// Receives the next message; `None` where the sender is gone and nothing is left.
+    /// Receives the next message; `None` if the sender is gone and the queue is empty.
     pub async fn recv(&mut self) -> Option<Message> {
         poll_fn(|context| self.poll_recv(context)).await
     }
 
-    /// Polls for the next message; `None` where the sender is gone and nothing is left.
+    /// Polls for the next message; `None` if the sender is gone and the queue is empty.
     pub fn poll_recv(&mut self, context: &Context<'_>) -> Poll<Option<Message>> {
         let (message, waker) = {
             let mut queue = lock(&self.queue);

@@ -1,10 +1,9 @@
-//! The inputs of a task: which channel is read next, how barriers are aligned and watermarks
-//! merged.
+//! The input gate of a task, which selects the next channel, aligns barriers and merges watermarks.
 //!
-//! Barriers are aligned as in Flink (after Chandy and Lamport, 1985): a channel that has
-//! delivered the barrier waits until all others have. A port that the operator reads to its end
-//! before any other never waits: its barrier is noted and reading goes on, since what comes
-//! after it belongs to the operator's state all the same.
+//! Barriers are aligned as in Flink (after Chandy and Lamport, 1985): a channel that has delivered
+//! the barrier waits until all others have. A port that the operator reads completely before any
+//! other never waits. Its barrier is noted and reading continues, since its later rows become
+//! operator state anyway.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
@@ -16,16 +15,16 @@ use crate::task::{InputChannel, Message};
 use crate::time::{ClockRef, Instant, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// What a task learns from its inputs.
+/// An event from the input gate.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// Rows have come in on a port.
+    /// A batch arrived on a port.
     Batch(usize, Batch),
-    /// The least watermark of all inputs has risen.
+    /// The minimum watermark of all inputs has advanced.
     Watermark(Watermark),
-    /// No input has rows for now.
+    /// All inputs are idle.
     Idle,
-    /// The barrier has come in on all channels.
+    /// The barrier has arrived on all channels.
     Barrier(Epoch),
     /// All channels of a port have ended.
     PortEnded(usize),
@@ -37,9 +36,9 @@ pub(crate) enum Event {
 #[derive(Debug)]
 pub(crate) struct Gate {
     channels: Vec<Channel>,
-    /// Events that followed from a message besides the first.
+    /// Events that are waiting to be returned; one message can cause several.
     ready: VecDeque<Event>,
-    /// The channel that is asked first, so that none starves.
+    /// The channel that is polled first. It rotates, so that no channel starves.
     next: usize,
     aligning: Option<Epoch>,
     /// When the first barrier of the alignment came.
@@ -88,7 +87,7 @@ impl Gate {
     /// Polls for the next event, reading only from `ports`.
     ///
     /// # Errors
-    /// `Closed` where a sender is gone without having ended.
+    /// `Closed` if a sender is gone without having ended.
     pub(crate) fn poll_next(&mut self, context: &Context<'_>, ports: Ports) -> Poll<Result<Event>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
@@ -103,7 +102,7 @@ impl Gate {
         }
     }
 
-    /// Returns how long channels waited for the last barrier to come in on all.
+    /// Returns how long the last barrier alignment took.
     pub(crate) fn alignment(&self) -> Duration {
         self.alignment
     }
@@ -163,7 +162,7 @@ impl Gate {
         }
     }
 
-    /// Notes a barrier. A newer epoch overrides one whose checkpoint was given up.
+    /// Records a barrier. A newer checkpoint supersedes one that was aborted.
     fn barrier(&mut self, index: usize, epoch: Epoch) {
         if self.aligning.is_some_and(|aligning| epoch < aligning) {
             return;

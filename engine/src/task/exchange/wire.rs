@@ -1,4 +1,4 @@
-//! The channels of a job graph: which subtask is joined to which.
+//! Creates the channels between the subtasks of a job graph.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,19 @@ use crate::StageId;
 use crate::graph::{Edge, JobGraph, Partitioning};
 use crate::task::{InputChannel, OutputChannels, Receiver, Sender, TaskId, channel};
 
-/// What a channel may hold before its sender has to wait, in bytes.
+/// The capacity of a channel in bytes, beyond which its sender waits.
 pub const CHANNEL_BYTES: usize = 4 << 20;
 
 /// The channel ends of one subtask.
 #[derive(Debug, Default)]
 pub struct TaskChannels {
-    /// Where it receives.
+    /// The input channels.
     pub inputs: Vec<InputChannel>,
-    /// Where it sends, in the order of [`JobGraph::outputs`].
+    /// The output edges, in the order of [`JobGraph::outputs`].
     pub outputs: Vec<OutputChannels>,
 }
 
-/// One channel of an edge: from which subtask to which.
+/// Identifies one channel of an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChannelId {
     /// Index of the edge in [`JobGraph::edges`].
@@ -40,9 +40,9 @@ pub fn channels_of(graph: &JobGraph, edge: usize) -> impl Iterator<Item = Channe
     })
 }
 
-/// Makes the channels between the subtasks for which `is_here` holds, and asks `remote` for the
-/// one end of those that lead to or come from elsewhere. Returns the ends by subtask, with an
-/// entry for each that is here.
+/// Creates the channels of the local subtasks, those for which `is_here` holds. For a channel to or
+/// from another process, `remote` receives the other end. Returns the channel ends of every local
+/// subtask.
 pub fn wire(
     graph: &JobGraph,
     is_here: impl Fn(TaskId) -> bool,
@@ -74,12 +74,12 @@ pub fn wire(
     tasks
 }
 
-/// The end of a channel whose other end is a task here.
+/// The end of a local task's channel that the network transport serves.
 #[derive(Debug)]
 pub enum RemoteEnd {
-    /// Messages from elsewhere are put in here.
+    /// Messages from a remote task are sent into this end.
     Comes(Sender),
-    /// Messages to elsewhere are taken from here.
+    /// Messages for a remote task are received from this end.
     Leaves(Receiver),
 }
 

@@ -1,9 +1,8 @@
-//! The outputs of a task: which row goes to which receiver, and when.
+//! Partitions a task's output among the receivers of an edge, and buffers it.
 //!
-//! Rows that get scattered are gathered per receiver to batches of [`TARGET_BATCH_ROWS`] and sent
-//! earlier when the receiver has nothing to do, after the buffer timeout, before a barrier and at
-//! the end. A watermark is sent once the rows that came before it have been, and does not force
-//! them out by itself.
+//! Rows are coalesced per receiver into batches of [`TARGET_BATCH_ROWS`]. A smaller batch is sent
+//! if the receiver's queue is empty, after the buffer timeout, before a barrier and at the end. A
+//! watermark is sent after the rows that precede it, but does not itself flush them.
 
 use std::sync::Arc;
 
@@ -19,7 +18,7 @@ use crate::task::{Message, OutputChannels, Sender};
 use crate::time::{Instant, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// Batches of at least this many rows are not copied together with others.
+/// Batches of at least this many rows are not coalesced.
 const LARGE_BATCH_ROWS: usize = TARGET_BATCH_ROWS / 4;
 
 /// One output edge of a task.
@@ -37,7 +36,7 @@ pub(crate) struct EdgeWriter {
 struct Receiver {
     sender: Sender,
     gather: Gather,
-    /// Since when rows or a watermark wait to be sent.
+    /// When the oldest unsent row or watermark was buffered.
     waiting_since: Option<Instant>,
     /// A watermark and the number of rows that have to be sent before it.
     marked: Option<(Watermark, usize)>,
@@ -46,7 +45,7 @@ struct Receiver {
 }
 
 impl EdgeWriter {
-    /// With `wants_hashes` rows that are scattered carry their hashes along, as far as they stay in this process.
+    /// With `wants_hashes`, hash-partitioned rows carry their hashes to receivers in this process.
     pub(crate) fn new(
         edge: &Edge,
         channels: OutputChannels,
@@ -81,7 +80,7 @@ impl EdgeWriter {
     /// Divides a batch among the receivers and sends what has filled up.
     ///
     /// # Errors
-    /// `Closed` where a receiver is gone.
+    /// `Closed` if a receiver is gone.
     pub(crate) async fn write(&mut self, batch: &Batch, now: Instant) -> Result<()> {
         match &self.partitioning {
             Partitioning::Broadcast => {
@@ -106,10 +105,10 @@ impl EdgeWriter {
         Ok(())
     }
 
-    /// Takes a watermark, which is sent after the rows before it.
+    /// Buffers a watermark, which is sent after the rows before it.
     ///
     /// # Errors
-    /// `Closed` where a receiver is gone.
+    /// `Closed` if a receiver is gone.
     pub(crate) async fn watermark(&mut self, watermark: Watermark, now: Instant) -> Result<()> {
         for receiver in &mut self.receivers {
             receiver.watermark(watermark, now);
@@ -118,10 +117,10 @@ impl EdgeWriter {
         Ok(())
     }
 
-    /// Sends everything that waits where `when` says so of the receiver's state.
+    /// Sends the buffered data of the receivers that `when` selects.
     ///
     /// # Errors
-    /// `Closed` where a receiver is gone.
+    /// `Closed` if a receiver is gone.
     pub(crate) async fn flush(&mut self, when: FlushWhen) -> Result<()> {
         for receiver in &mut self.receivers {
             let due = match when {
@@ -139,10 +138,10 @@ impl EdgeWriter {
         Ok(())
     }
 
-    /// Sends a message to all receivers after everything that waits.
+    /// Sends a control message to all receivers, after their buffered data.
     ///
     /// # Errors
-    /// `Closed` where a receiver is gone.
+    /// `Closed` if a receiver is gone.
     pub(crate) async fn broadcast(&mut self, message: &Control) -> Result<()> {
         for receiver in &mut self.receivers {
             receiver.flush().await?;
@@ -151,13 +150,13 @@ impl EdgeWriter {
         Ok(())
     }
 
-    /// Returns since when something waits to be sent.
+    /// Returns when the oldest unsent data was buffered.
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
         self.receivers.iter().filter_map(|receiver| receiver.waiting_since).min()
     }
 
-    /// Returns the bytes of the rows that are being gathered and of those that wait to leave the
-    /// process, which no receiver here counts.
+    /// Returns the bytes being coalesced, plus those queued for other processes, which no local
+    /// receiver counts.
     pub(crate) fn memory_bytes(&self) -> usize {
         let bytes =
             |receiver: &Receiver| receiver.gather.bytes_waiting + receiver.sender.leaving_bytes();
@@ -194,13 +193,13 @@ impl EdgeWriter {
 /// Which receivers are flushed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum FlushWhen {
-    /// Those that have taken everything that was sent.
+    /// Those whose queue is empty.
     Drained,
-    /// Those for which something has waited since then or longer.
+    /// Those with data buffered at or before this instant.
     WaitingSince(Instant),
 }
 
-/// What is sent to all receivers alike.
+/// A message that is sent to all receivers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Control {
     /// See [`Message::Idle`].
@@ -270,7 +269,7 @@ impl Receiver {
     }
 }
 
-/// Gathers rows for one receiver to batches of the target size.
+/// Coalesces the rows for one receiver into batches of the target size.
 struct Gather {
     coalescer: BatchCoalescer,
     weighted: bool,
@@ -334,11 +333,12 @@ impl Gather {
         let Some(rows) = self.coalescer.next_completed_batch() else { return Ok(None) };
         let num_rows = rows.num_rows();
         let left = self.rows_waiting - num_rows;
-        // An estimate, as if all rows were alike.
+        // An estimate that assumes rows of equal size.
         self.bytes_waiting = (self.bytes_waiting / self.rows_waiting.max(1)) * left;
         self.rows_waiting = left;
         let (_, mut columns, _) = rows.into_parts();
-        // There is room for a whole batch, and a mebibyte for each column of texts: whoever keeps the rows would keep that.
+        // The coalescer reserves a full batch, and 1 MiB per string column. An operator that stores
+        // these rows would retain all of it.
         columns.iter_mut().for_each(Array::shrink_to_fit);
         let hashes = columns.pop_if(|_| !self.hashed.is_empty());
         let weights = columns.pop_if(|_| self.weighted);
@@ -354,7 +354,7 @@ impl Gather {
     }
 }
 
-/// Makes a batch of `num_rows` rows, which may have no columns.
+/// Creates a batch of `num_rows` rows, which may have no columns.
 fn with_columns(
     schema: &SchemaRef,
     columns: Vec<ArrayRef>,

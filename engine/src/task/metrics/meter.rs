@@ -1,4 +1,4 @@
-//! What one operator of one task has done.
+//! The metrics of one operator of one task.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -8,30 +8,31 @@ use std::time::Instant;
 
 use crate::batch::Batch;
 
-/// Of so many batches one is looked at for the size of a row, which takes a pass over its texts.
+/// The row size is sampled from one in this many batches, because that scans their strings.
 const BATCHES_PER_SAMPLE: u64 = 32;
 
-/// Measures of an operator, a source or a sink: written by its task once per batch, read by anyone.
+/// The metrics of an operator, source or sink. Its task writes them once per batch, and any thread
+/// can read them.
 #[derive(Debug)]
 pub struct Meter {
-    /// What it has taken.
+    /// The rows received.
     pub input: Flow,
-    /// What it has handed on.
+    /// The rows emitted.
     pub output: Flow,
-    /// Time that it has computed, in nanoseconds.
+    /// The time spent computing, in nanoseconds.
     pub busy_ns: AtomicU64,
-    /// Rows dropped for being late.
+    /// Rows dropped because they were late.
     pub late_rows: AtomicU64,
-    /// Bytes that it holds.
+    /// The memory in use, in bytes.
     pub state_bytes: AtomicU64,
     /// The watermark of its output, in milliseconds; `i64::MIN` before the first.
     pub watermark_ms: AtomicI64,
 }
 
-/// What has passed a place.
+/// The amount of data that has passed an input or output.
 #[derive(Debug, Default)]
 pub struct Flow {
-    /// Rows, those that are taken back too.
+    /// Rows, including retractions.
     pub rows: AtomicU64,
     /// Batches.
     pub batches: AtomicU64,
@@ -54,7 +55,7 @@ impl Default for Meter {
 }
 
 impl Meter {
-    /// Does something and counts its time.
+    /// Runs `work` and counts its duration as busy time.
     pub(crate) fn time<T>(&self, work: impl FnOnce() -> T) -> T {
         let start = Instant::now();
         let done = work();
@@ -62,7 +63,7 @@ impl Meter {
         done
     }
 
-    /// Counts the time that a future computes, and not that which it waits.
+    /// Runs a future and counts the time spent polling it, excluding waits.
     pub(crate) async fn time_polls<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         poll_fn(|context| self.time(|| work.as_mut().poll(context))).await

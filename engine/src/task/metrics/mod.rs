@@ -1,4 +1,4 @@
-//! What a task counts while it runs.
+//! The metrics of a running task.
 
 pub(super) mod meter;
 pub(super) mod stopwatch;
@@ -11,12 +11,12 @@ use super::{Meter, Stopwatch, WatermarkSplits};
 use crate::graph::Stage;
 use crate::state::Counts;
 
-/// Counters of one task, written by it and read by anyone.
+/// The counters of one task. The task writes them, and any thread can read them.
 #[derive(Debug, Default)]
 pub struct TaskMetrics {
-    /// Rows dropped for being late.
+    /// Rows dropped because they were late.
     pub late_rows: AtomicU64,
-    /// Rows dropped for having no event time.
+    /// Rows dropped because their event time was NULL.
     pub untimed_rows: AtomicU64,
     /// Malformed rows that were skipped.
     pub skipped_rows: AtomicU64,
@@ -24,20 +24,20 @@ pub struct TaskMetrics {
     unmatched_retractions: AtomicU64,
     expired_retractions: AtomicU64,
     crowded_keys: AtomicU64,
-    /// What its time goes into.
+    /// Its busy, idle and back-pressured time.
     pub times: Stopwatch,
-    /// Of its source or its input channels; their watermark is the task's.
+    /// The meter of its source or input channels, whose watermark is the task's.
     pub inlet: Meter,
-    /// Of the operators of its chain, once it has begun.
+    /// The meters of its operators, once it has started.
     pub(super) chain: OnceLock<Vec<Arc<Meter>>>,
-    /// Of its sink or its output channels.
+    /// The meter of its sink or output channels.
     pub outlet: Meter,
     watermark_splits: Mutex<WatermarkSplits>,
 }
 
 impl TaskMetrics {
-    /// Returns the meters of a task of `stage`, in the order of [`Stage::operator_names`]; none before it
-    /// has begun.
+    /// Returns the meters of a task of `stage`, in the order of [`Stage::operator_names`]. The list
+    /// is empty before the task starts.
     #[must_use]
     pub fn meters(&self, stage: &Stage) -> Vec<&Meter> {
         let Some(chain) = self.chain.get() else { return Vec::new() };
@@ -57,7 +57,7 @@ impl TaskMetrics {
         self.watermark_splits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes what the operators have counted.
+    /// Stores the operators' counts, and warns the first time that an anomaly occurs.
     pub(super) fn note(&self, counts: Counts) {
         self.late_rows.store(counts.late_rows, Relaxed);
         self.untimed_rows.store(counts.untimed_rows, Relaxed);

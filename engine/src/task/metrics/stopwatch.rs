@@ -1,4 +1,4 @@
-//! What a task spends its time on.
+//! Measures a task's busy, idle and back-pressured time.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -6,29 +6,30 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// What a task does at some moment.
+/// The current activity of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Activity {
-    /// It has not begun, or has ended.
+    /// It has not started, or has ended.
     Absent,
-    /// It computes, or waits for a core to do so.
+    /// It is computing, or waiting for a CPU.
     Busy,
-    /// It waits for input.
+    /// It is waiting for input.
     Idle,
-    /// It waits until a channel, a table or a client takes its output.
+    /// It is waiting for a channel, table or client to accept its output.
     BackPressured,
 }
 
 const ACTIVITIES: u64 = 4;
 
-/// Adds up the time of each activity. Written by one task and read by anyone, also while the task is stuck.
+/// Accumulates the time of each activity. One task writes it, and any thread can read it, even
+/// while the task is stuck.
 #[derive(Debug)]
 pub struct Stopwatch {
     origin: Instant,
     totals_ns: [AtomicU64; ACTIVITIES as usize],
-    /// The activity and when it began, in nanoseconds after the origin, as one number.
+    /// The current activity and its start in nanoseconds after `origin`, packed into one integer.
     current: AtomicU64,
-    /// What it is if the poll that is under way ends in waiting.
+    /// The activity to enter if the current poll returns `Pending`.
     waits_as: AtomicU64,
 }
 
@@ -50,7 +51,7 @@ impl Stopwatch {
         Duration::from_nanos(total_ns + open_ns)
     }
 
-    /// Runs a task. Whatever it waits for is back-pressure, but for what [`wait`](Self::wait) says.
+    /// Runs a task. Every wait counts as back pressure unless it goes through [`wait`](Self::wait).
     pub(crate) async fn run<T>(&self, task: impl Future<Output = T>) -> T {
         let mut task = pin!(task);
         poll_fn(|context| {
@@ -67,7 +68,7 @@ impl Stopwatch {
         .await
     }
 
-    /// Waits for something, and counts that as an activity.
+    /// Awaits a future and counts the wait as `activity`.
     pub(crate) async fn wait<T>(&self, activity: Activity, awaited: impl Future<Output = T>) -> T {
         let mut awaited = pin!(awaited);
         poll_fn(|context| {

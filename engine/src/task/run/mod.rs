@@ -1,4 +1,4 @@
-//! The loop of one task.
+//! The event loop of a task.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -23,18 +23,18 @@ use crate::state::TaskSnapshot;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// Under load gathered changes are held back this many buffer timeouts, so that a key that
-/// changes often is emitted seldom; a task whose input pauses emits after one.
+/// Under load, buffered changes are flushed after this many buffer timeouts, so a hot key is
+/// emitted rarely. A task whose input pauses flushes after one.
 const BUSY_TIMEOUTS: u32 = 10;
-/// Events between two looks at the memory that operators hold, and what their rows may take.
+/// Memory is accounted after this many events, or after `BYTES_PER_ACCOUNT` of input.
 const EVENTS_PER_ACCOUNT: u32 = 16;
 const BYTES_PER_ACCOUNT: usize = 4 << 20;
-/// Events after which a task lets others run.
+/// The task yields to others after this many events.
 const EVENTS_PER_YIELD: u32 = 8;
 
-/// Runs a task to its end and reports on `events`; the last one is `Finished` or `Failed`.
+/// Runs a task to completion and reports on `events`. The last event is `Finished` or `Failed`.
 ///
-/// The future never blocks its thread for longer than a batch takes. Dropping it stops the task
+/// The future never blocks its thread for longer than one batch takes. Dropping it stops the task
 /// without a report.
 pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
     let (order_sender, orders) = mpsc::unbounded_channel();
@@ -46,7 +46,7 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
                 Some(TaskCommand::End) => Order::End,
                 Some(TaskCommand::Cancel) | None => break,
             };
-            // The task has ended where an order has no receiver: it has reported so.
+            // Sending fails only if the task has ended, which it has reported.
             let _ = order_sender.send(order);
         }
     };
@@ -55,7 +55,7 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
         result = metrics.times.run(Box::pin(run_to_end(task, orders, &events))) => result,
         () = cancelled => Err(Error::Cancelled),
     };
-    // Without a receiver nobody wants to know.
+    // Sending fails only if nobody is listening.
     let _ = match result {
         Ok(finished) => events.send(finished),
         Err(error) => events.send(TaskEvent::Failed(error)),
@@ -99,7 +99,7 @@ async fn run_to_end(
 
 type Orders = mpsc::UnboundedReceiver<Order>;
 
-/// The time of day, which operators go by, and that of waiting.
+/// The wall-clock time for operators, and the monotonic time for timeouts.
 #[derive(Debug, Clone, Copy)]
 struct Now {
     wall_ms: TimestampMs,
@@ -115,16 +115,15 @@ struct Running {
     metrics: Arc<TaskMetrics>,
     buffer_timeout: Duration,
 
-    /// Since when operators may hold gathered changes, which rows, watermarks and timers bring, and
-    /// when the last rows came.
+    /// Since when operators may have buffered changes, which rows, watermarks and timers cause.
     dirty_since: Option<Instant>,
     last_rows_at: Instant,
     watermark: Watermark,
     last_epoch: Epoch,
-    /// The last barrier of which it was said that sources send it.
+    /// The latest checkpoint whose barrier is known to be coming.
     announced: Epoch,
     held: Vec<Holding>,
-    /// What rows took that have come since the last look at memory.
+    /// The size of the input since memory was last accounted.
     unaccounted_bytes: usize,
     events: u32,
 }
@@ -166,7 +165,7 @@ impl Running {
         })
     }
 
-    /// Tells the others, after a restore, how far event time was: before the first row.
+    /// After a restore, emits the source's watermark before the first row.
     async fn resume(&mut self) -> Result<()> {
         let Inlet::Source(source) = &mut self.inlet else { return Ok(()) };
         match source.risen_watermark() {
@@ -175,8 +174,8 @@ impl Running {
         }
     }
 
-    /// Waits for what happens next. Before it waits for real, receivers that have nothing to do
-    /// get what has been gathered for them, and the counts are those of all that has come.
+    /// Waits for the next event. Before it blocks, it flushes to receivers with empty queues and
+    /// publishes the counts.
     async fn wait(&mut self, orders: &mut Orders) -> Result<Happening> {
         if let Some(happening) = self.poll_once(orders).await? {
             return Ok(happening);
@@ -194,7 +193,7 @@ impl Running {
         }
     }
 
-    /// Returns what has already happened.
+    /// Returns an event that is ready, without waiting.
     async fn poll_once(&mut self, orders: &mut Orders) -> Result<Option<Happening>> {
         let is_due = self.next_deadline().is_some_and(|deadline| deadline <= self.clock.instant());
         let overtakes = self.expects_barrier(orders) && self.chain.next_timer() == Some(AT_ONCE);
@@ -212,7 +211,7 @@ impl Running {
         }
     }
 
-    /// Tells whether a barrier is on its way through the inputs.
+    /// Returns whether a barrier is on its way through the inputs.
     fn expects_barrier(&mut self, orders: &mut Orders) -> bool {
         while !self.inlet.is_source()
             && let Ok(Order::Barrier(epoch)) = orders.try_recv()
@@ -254,8 +253,8 @@ impl Running {
         self.outlet.flush(FlushWhen::WaitingSince(now.instant - self.buffer_timeout)).await
     }
 
-    /// Says that nothing comes for now, after what has been gathered. A watermark that follows
-    /// from the clock comes all the same, and windows that have rows hold it back until they fire.
+    /// Flushes and signals idleness. A chain with a processing-time watermark is never idle: its
+    /// watermark still advances, and its non-empty windows hold it back until they fire.
     async fn idle(&mut self, now: Now) -> Result<()> {
         while self.chain.next_timer() == Some(AT_ONCE) {
             self.step(Step::Timers, now).await?;
@@ -271,7 +270,7 @@ impl Running {
                 if let Some(watermark) = watermark {
                     self.rise(watermark, self.now()).await?;
                 }
-                // A source is never out of work, so its receivers are looked after here.
+                // A source never waits for input, so it flushes to drained receivers here.
                 self.outlet.flush(FlushWhen::Drained).await
             }
             SourceEvent::NoRows { watermark, idle } => {
@@ -289,7 +288,7 @@ impl Running {
         }
     }
 
-    /// Takes an event of the gate; returns a snapshot where it was the barrier.
+    /// Handles an event of the gate. Returns the snapshot if it was a barrier.
     async fn input(&mut self, event: Event) -> Result<Option<TaskEvent>> {
         let now = self.now();
         match event {
@@ -318,12 +317,12 @@ impl Running {
     async fn rise(&mut self, watermark: Watermark, now: Now) -> Result<()> {
         self.watermark = watermark;
         self.metrics.inlet.watermark_ms.store(watermark.0, Ordering::Relaxed);
-        // A window that fires may hand its rows to an operator that gathers changes.
+        // A firing window may feed an operator that buffers changes.
         self.dirty_since.get_or_insert(now.instant);
         self.step(Step::Watermark(watermark), now).await
     }
 
-    /// Drives something through the chain, and hands on what comes of it as it comes.
+    /// Runs a step through the chain, writing its output as it is produced.
     async fn step(&mut self, step: Step, now: Now) -> Result<()> {
         self.chain.begin(step, now.wall_ms);
         while let Some(emitted) = self.chain.pull()? {
@@ -390,7 +389,7 @@ impl Running {
         Ok(snapshot)
     }
 
-    /// Lets other tasks run and keeps the books, every few events.
+    /// Accounts for memory and yields to other tasks, every few events.
     async fn breathe(&mut self) -> Result<()> {
         self.events = self.events.wrapping_add(1);
         let is_much = self.unaccounted_bytes > BYTES_PER_ACCOUNT;
@@ -403,7 +402,7 @@ impl Running {
         Ok(())
     }
 
-    /// Keeps the books of what operators hold and what waits before and after them.
+    /// Charges the memory of the input, the operators and the output to the budget.
     fn account(&mut self) -> Result<()> {
         self.count();
         self.unaccounted_bytes = 0;

@@ -80,7 +80,7 @@ struct Case {
     _commands: mpsc::UnboundedSender<TaskCommand>,
 }
 
-/// Makes the task of the first stage, which sends to one receiver.
+/// Creates the task of the first stage, which sends to one receiver.
 fn task(
     graph: JobGraph,
     split: SplitState,

@@ -1,4 +1,4 @@
-//! The watermark that follows from a batch of rows.
+//! Computes the watermark of a batch.
 
 use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::max;
@@ -9,7 +9,7 @@ use crate::graph::WatermarkSpec;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Returns the greatest value of the watermark's expression over `rows`, less one millisecond.
+/// Returns the maximum of the watermark expression over `rows`, minus one millisecond.
 pub(crate) fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Result<TimestampMs> {
     let failed = |error| Error::compute("compute a watermark", error);
     let values = spec.expr.evaluate(rows).map_err(failed)?;
@@ -17,7 +17,7 @@ pub(crate) fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Resul
     let greatest = if *values.data_type() == DataType::Timestamp(TimeUnit::Millisecond, None) {
         max_ms(values.as_ref())
     } else {
-        // Down, also before 1970: a watermark is never beyond the rows that it comes from.
+        // Rounds down, also before 1970, so a watermark is never ahead of its rows.
         let coarser = to_coarser(&values, &DataType::Timestamp(TimeUnit::Millisecond, None))
             .map_err(|error| Error::compute("compute a watermark", error))?;
         max_ms(coarser.as_ref())

@@ -1,4 +1,4 @@
-//! The source of a task: which split is read next, and the watermark that follows.
+//! Drives the source of a task: chooses the next split to read and generates watermarks.
 
 mod batch_watermark;
 mod indexed;
@@ -27,14 +27,15 @@ use crate::graph::WatermarkSpec;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
 
-/// What a source has to say.
+/// An event from a source.
 #[derive(Debug)]
 pub(crate) enum SourceEvent {
-    /// Prepared rows, and the task's watermark after them where it has risen.
+    /// Prepared rows, and the task's watermark after them if it has advanced.
     Rows(Batch, Option<Watermark>),
-    /// No rows: all that were read have been left out, or time goes on without any.
+    /// No rows: all were filtered out, or time has advanced without input.
     NoRows {
-        /// The task's watermark where it has risen: a split has ended or become idle.
+        /// The task's watermark if it has advanced, for example because a split ended or became
+        /// idle.
         watermark: Option<Watermark>,
         /// Whether the last split that held the watermark back has become idle.
         idle: bool,
@@ -43,21 +44,21 @@ pub(crate) enum SourceEvent {
     Ended,
 }
 
-/// Reads the splits of one subtask, the one that is furthest behind in event time first, so that
-/// two files of one stream do not make each other's rows late.
+/// Reads the splits of one subtask. The split furthest behind in event time goes first, so that two
+/// files of one stream do not make each other's rows late.
 pub(crate) struct SourceDriver {
     source: SourceRef,
     clock: ClockRef,
     metrics: Arc<TaskMetrics>,
     splits: Indexed<OpenSplit, SplitIndex>,
-    /// The splits of which it reads pieces, and which of their readers it is.
+    /// The shared splits that it reads pieces of; `reader` is its index among their readers.
     pool: Option<Arc<SplitPool>>,
     reader: usize,
-    /// Tells that the others have read on.
+    /// Signals that other readers of the pool have made progress.
     progress: Option<watch::Receiver<()>>,
-    /// Since when there has been nothing to read of a table to which more is added.
+    /// Since when a followed table has had nothing to read.
     nothing_since: Option<Instant>,
-    /// The latest barrier that it has passed.
+    /// The latest checkpoint whose barrier it has emitted.
     epoch: Epoch,
     prepare: Chain,
     watermark: Option<WatermarkSpec>,
@@ -69,19 +70,19 @@ pub(crate) struct SourceDriver {
     said_idle: bool,
     /// The malformed rows that were skipped in pieces that have ended.
     skipped_rows: u64,
-    /// The split that is being read, and the read; without one a piece is being cut.
+    /// The split being read and the pending read. Without a split, a piece is being cut.
     reading: Option<(Option<usize>, BoxFuture<'static, Result<Found>>)>,
-    /// Since when nobody has asked for what comes next.
+    /// Since when the task has not been polling for the next event.
     unasked_since: Option<Instant>,
 }
 
-/// What came first.
+/// The outcome of a wait.
 enum Waited {
-    /// The read of a split, or of none, is done.
+    /// A read of a split, or the cutting of a piece, has finished.
     Read(Option<usize>, Result<Found>),
-    /// There may be more splits, or time may be further.
+    /// There may be new splits, or the pool's watermark may have advanced.
     Looked,
-    /// The time.
+    /// The deadline passed.
     InVain,
 }
 
@@ -91,7 +92,7 @@ enum Found {
     Piece,
 }
 
-/// Reads on, opening the split where that has not been done.
+/// Reads the next batch of a split, opening it first if necessary.
 async fn read(
     source: SourceRef,
     split: Split,
@@ -105,7 +106,7 @@ async fn read(
     Ok(Found::Read(reader, read))
 }
 
-/// A driver that is asked for what comes next, until this is dropped.
+/// A guard that records when the task stops polling the driver.
 struct Asked<'a>(&'a mut SourceDriver);
 
 impl Drop for Asked<'_> {
@@ -160,11 +161,10 @@ impl SourceDriver {
         Self { metrics, ..self }
     }
 
-    /// Returns what comes next. Dropping the future before it is done loses nothing: a read that
-    /// is under way is kept and gone on with.
+    /// Returns the next event. It is cancellation safe: a pending read is kept for the next call.
     ///
     /// # Errors
-    /// What the connector or a computed column fails with.
+    /// Errors of the connector or of a computed column.
     pub(crate) async fn next(&mut self) -> Result<SourceEvent> {
         if let Some(since) = self.unasked_since.take()
             && let Some((Some(index), _)) = &self.reading
@@ -191,7 +191,7 @@ impl SourceDriver {
             }
             let mut waited = self.wait_until(None).await;
             if matches!(waited, Waited::InVain) {
-                // Only now, when the read has just been found without rows.
+                // Idleness is checked only now, just after the read was found to be pending.
                 if let Some(event) = self.news() {
                     return Ok(event);
                 }
@@ -205,7 +205,7 @@ impl SourceDriver {
         }
     }
 
-    /// Begins a read unless one is under way.
+    /// Starts a read unless one is pending.
     fn ask(&mut self, now: Instant) -> Result<()> {
         if self.reading.is_some() {
             return Ok(());
@@ -232,7 +232,7 @@ impl SourceDriver {
         Ok(())
     }
 
-    /// Takes a piece of a shared split where that comes before the subtask's own split `own`.
+    /// Takes a piece of a shared split, if one should be read before the subtask's split `own`.
     fn take_piece(&self, own: Option<usize>) -> Result<Taken> {
         let Some(pool) = &self.pool else { return Ok(Taken::Nothing) };
         if self.splits.index().ready_by_time.len() >= pool.pieces_max() {
@@ -242,13 +242,12 @@ impl SourceDriver {
         pool.take(self.reader, self.epoch, own.map(|split| split.state.watermark))
     }
 
-    /// Tells whether nothing is left of shared splits.
+    /// Returns whether the shared splits are exhausted.
     fn has_ended(&self) -> bool {
         self.pool.as_ref().is_none_or(|pool| pool.has_ended())
     }
 
-    /// Waits for the read that is under way and for splits that are added, but not beyond a time,
-    /// without which not at all.
+    /// Waits until `time` for the pending read or for new splits. Without a time it only polls.
     async fn wait_until(&mut self, time: Option<Instant>) -> Waited {
         let look = self.pool.as_ref().and_then(SplitPool::look);
         let look = async {
@@ -279,7 +278,7 @@ impl SourceDriver {
         };
         let found = tokio::select! {
             biased;
-            // First, or splits that always have rows would hide those that are added.
+            // First, or splits that always have rows would starve the discovery of new ones.
             () = look => return Waited::Looked,
             () = progress => return Waited::Looked,
             found = read => found,
@@ -289,7 +288,7 @@ impl SourceDriver {
         Waited::Read(index, found)
     }
 
-    /// Returns when something follows from the time alone: a split may be read or becomes idle.
+    /// Returns the next time at which a split becomes readable or idle.
     fn next_look(&self, now: Instant) -> Instant {
         let waiting = &self.splits.index().waiting;
         let reading = self.reading.as_ref().map(|(index, _)| *index);
@@ -317,7 +316,7 @@ impl SourceDriver {
                 let skipped = self.skipped_rows();
                 self.end(index);
                 if self.skipped_rows() > skipped {
-                    // Nothing more may come, and they are to be counted.
+                    // No further event may follow, and the skipped rows must be counted.
                     let watermark = self.risen_watermark();
                     return Ok(Some(SourceEvent::NoRows { watermark, idle: false }));
                 }
@@ -326,8 +325,8 @@ impl SourceDriver {
         Ok(None)
     }
 
-    /// Ends a split whose reader has, or lets it stay open for a while. A piece is forgotten, but
-    /// that with which its split ends stands for the whole.
+    /// Finishes a split whose reader has ended, or keeps it open for `stays_open`. A piece is
+    /// forgotten, unless it is the last of its split and so stands for the whole.
     fn end(&mut self, index: usize) {
         let now = self.clock.instant();
         let end = |split: &mut OpenSplit| {
@@ -346,7 +345,7 @@ impl SourceDriver {
         }
     }
 
-    /// Returns what follows from splits that have ended or become idle.
+    /// Returns the event, if any, caused by splits that have ended or become idle.
     fn news(&mut self) -> Option<SourceEvent> {
         let watermark = self.risen_watermark();
         let is_idle = self.is_all_idle(self.clock.instant());
@@ -354,8 +353,8 @@ impl SourceDriver {
         (idle || watermark.is_some()).then_some(SourceEvent::NoRows { watermark, idle })
     }
 
-    /// Returns the watermark over all splits where it has risen since it was last asked for:
-    /// the least over those that have not ended and are not idle.
+    /// Returns the minimum watermark of the unfinished, non-idle splits, if it has advanced since
+    /// the last call.
     pub(crate) fn risen_watermark(&mut self) -> Option<Watermark> {
         self.watermark.as_ref()?;
         let held = self.lowest_split();
@@ -391,7 +390,7 @@ impl SourceDriver {
         own.into_iter().chain(self.pool.as_ref().and_then(|pool| pool.watermark())).min()
     }
 
-    /// Tells whether no split holds the watermark back, though some have not ended.
+    /// Returns whether all unfinished splits are idle, and there are some.
     fn is_all_idle(&self, now: Instant) -> bool {
         let mut open = self.splits.index().by_watermark.iter().map(|(_, index)| *index);
         match &self.pool {
@@ -404,7 +403,7 @@ impl SourceDriver {
         }
     }
 
-    /// Returns when a table to which nothing is added counts as idle, or since when it does.
+    /// Returns when a followed table without new splits becomes idle.
     fn without_until(&self) -> Option<Instant> {
         let timeout = self.idle_timeout?;
         Some(self.nothing_since? + timeout)
@@ -416,14 +415,14 @@ impl SourceDriver {
 
     fn idle_at(&self, index: usize, now: Instant) -> Option<Instant> {
         let is_being_read = matches!(&self.reading, Some((reading, _)) if *reading == Some(index));
-        // What is only slow to be read is there.
+        // A split that is merely slow to read is not idle.
         let is_being_read = is_being_read && self.source.waits();
         let split = self.splits.get(index).filter(|split| !split.state.finished);
         split?.idle_at(self.idle_timeout?, is_being_read, now)
     }
 
-    /// Passes a barrier. Returns the positions of the splits, and of what nobody has taken of shared
-    /// ones if no other subtask has.
+    /// Handles a barrier. Returns the positions of the subtask's splits, plus the untaken parts of
+    /// shared splits if it is the first subtask at this barrier.
     pub(crate) fn pass(&mut self, epoch: Epoch) -> Vec<SplitState> {
         self.epoch = epoch;
         let untaken = self.pool.as_ref().map(|pool| pool.pass(epoch));
@@ -447,8 +446,8 @@ impl SourceDriver {
         if self.watermark.is_some() {
             splits.ready_by_watermark.first().map(|(_, index)| *index)
         } else {
-            // Without a watermark one after the other, so that few files are open at a time;
-            // paced splits take turns by their own deadlines.
+            // Without a watermark, splits are read in sequence, so that few files are open at a
+            // time. Rate-limited splits take turns by their deadlines.
             splits.ready_by_time.first().map(|(_, index)| *index)
         }
     }
@@ -485,7 +484,7 @@ impl SourceDriver {
 }
 
 impl SplitState {
-    /// Makes the state of a split that has not been read yet.
+    /// Creates the state of a split that has not been read yet.
     #[must_use]
     pub fn unread(split: Split) -> Self {
         Self { split, watermark: TimestampMs::MIN, finished: false }

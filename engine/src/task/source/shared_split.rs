@@ -12,7 +12,7 @@ use crate::time::TimestampMs;
 /// A part of a split, with its reader.
 pub(crate) type Piece = (Split, Box<dyn SplitReader>);
 
-/// A split that has not been read to its end.
+/// An unfinished split in a pool.
 pub(crate) struct SharedSplit {
     pub(crate) id: Arc<str>,
     /// The position of the part that has not been cut into pieces.
@@ -21,7 +21,7 @@ pub(crate) struct SharedSplit {
     is_followed: bool,
     /// The only subtask that may read it, one piece at a time, if its rows must keep their order.
     reader: Option<usize>,
-    /// Whether its turn depends on its watermark.
+    /// Whether it is scheduled by its watermark.
     by_time: bool,
     /// The highest watermark of the rows that have been read.
     pub(crate) watermark: TimestampMs,
@@ -69,7 +69,7 @@ impl SharedSplit {
         }
     }
 
-    /// Tells whether a part of it has not been taken.
+    /// Returns whether a part of it has not been taken.
     pub(crate) fn has_more(&self) -> bool {
         self.rest.is_some() || self.ready.is_some()
     }
@@ -138,8 +138,8 @@ pub(crate) struct SharedIndex {
 }
 
 impl SharedIndex {
-    /// Returns the keys of the splits that a reader should take from: first the best one that is not
-    /// being cut for another subtask, then the best one that is.
+    /// Returns the keys of the splits that a reader should take from: first the best one that is
+    /// not being cut for another subtask, then the best one that is.
     pub(crate) fn next_for(&self, reader: Option<usize>) -> impl Iterator<Item = usize> + '_ {
         [false, true].into_iter().filter_map(move |is_cut| {
             let first = (reader, is_cut, TimestampMs::MIN, 0);

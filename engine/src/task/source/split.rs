@@ -1,4 +1,4 @@
-//! A split of a source: how far it has been read, and how long it has had nothing.
+//! The read position and idleness of a split.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,17 +10,17 @@ use crate::time::{Instant, TimestampMs};
 
 /// A split with its reader, once it has been opened.
 ///
-/// Whether it is idle is judged by its input: only time counts during which its reader was asked
-/// for rows, or had said that there would be none. While the task waits for a full channel, or
-/// reads another split, nobody knows what this one has.
+/// Idleness reflects the input alone. Time counts only while the reader is being polled or has said
+/// that it has no rows. While the task is back-pressured or reads another split, the state of this
+/// one is unknown.
 pub(crate) struct OpenSplit {
     pub(crate) state: SplitState,
-    /// The split of the pool that it is a piece of.
+    /// The shared split that this is a piece of.
     pub(crate) piece_of: Option<PieceKey>,
     pub(crate) reader: Option<Box<dyn SplitReader>>,
     pub(crate) rows: u64,
     pub(crate) skipped_rows: u64,
-    /// What the reader held when it was asked last.
+    /// The reader's memory after the last read.
     pub(crate) reader_bytes: usize,
     /// The reader has nothing before this time.
     not_before: Instant,
@@ -28,8 +28,8 @@ pub(crate) struct OpenSplit {
     is_waiting: bool,
     /// Whether its reader has ended and it only stays open until that time.
     is_ending: bool,
-    /// Since when the reader has found nothing, less the time in which it was not asked; `None`
-    /// where it found rows when it was last asked.
+    /// Since when the reader has found no rows, excluding the time in which it was not polled;
+    /// `None` if its last read had rows.
     silent_since: Option<Instant>,
 }
 
@@ -50,35 +50,35 @@ impl OpenSplit {
         }
     }
 
-    /// Makes one of a piece of a split that several subtasks share.
+    /// Creates an open split from a piece of a shared split.
     pub(crate) fn of_piece(piece: SharedPiece) -> Self {
         let SharedPiece { key, state, reader } = piece;
         Self { piece_of: Some(key), reader: Some(reader), ..Self::new(state) }
     }
 
-    /// Notes that the reader is asked for rows from now on.
+    /// Records that the reader is polled from now on.
     pub(crate) fn ask(&mut self, now: Instant) {
         let since = *self.silent_since.get_or_insert(now);
         self.forget(now.since(self.not_before.max(since)));
     }
 
-    /// Leaves out a length of time in which the reader was not asked.
+    /// Excludes a period in which the reader was not polled.
     pub(crate) fn forget(&mut self, unasked: Duration) {
         self.silent_since = self.silent_since.map(|since| since + unasked);
     }
 
-    /// Notes that the reader has found rows.
+    /// Records that the reader has found rows.
     pub(crate) fn found_rows(&mut self) {
         self.silent_since = None;
     }
 
-    /// Notes that the reader has nothing before a time.
+    /// Records that the reader has nothing before a time.
     pub(crate) fn found_none_before(&mut self, time: Instant) {
         self.not_before = time;
         self.is_waiting = true;
     }
 
-    /// Notes where the reader is.
+    /// Records the reader's position.
     pub(crate) fn note_position(&mut self) {
         if let Some(reader) = &self.reader {
             self.state.split.position = reader.position();
@@ -94,7 +94,7 @@ impl OpenSplit {
         self.state.finished = true;
     }
 
-    /// Lets it end some time later, without a row in the meantime.
+    /// Finishes the split after a delay without rows.
     pub(crate) fn finish_after(&mut self, stays_open: Duration, now: Instant) {
         self.note_position();
         self.found_none_before(now + stays_open);
@@ -110,8 +110,8 @@ impl OpenSplit {
         }
     }
 
-    /// Returns when the split becomes idle, or since when it is, where its reader finds nothing
-    /// until then; `None` where nobody knows what it has.
+    /// Returns when the split becomes idle if its reader finds nothing; `None` if its state is
+    /// unknown.
     pub(crate) fn idle_at(
         &self,
         timeout: Duration,

@@ -1,4 +1,5 @@
-//! The splits that determine a source's watermark, to explain late rows and windows that do not fire.
+//! The splits that determine a source's watermark, to explain late rows and windows that do not
+//! fire.
 
 use crate::time::TimestampMs;
 

@@ -1,4 +1,4 @@
-//! Aggregation per key without end.
+//! The spec of `GroupAggregate`.
 
 use std::time::Duration;
 
@@ -12,21 +12,25 @@ use crate::graph::explain::{names, terse};
 use crate::graph::fields::fields;
 use crate::graph::{AggregateCall, ChangelogMode, Emit, Facts, OperatorNode, Spec};
 
+/// Aggregation per key without a window.
+///
 /// Output columns: the keys, then one per aggregate.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GroupAggregateSpec {
-    /// Indices of the key columns; without any there is one group, which exists from the start.
+    /// Indices of the key columns. Without keys there is one group, which exists even without
+    /// input.
     pub keys: Vec<usize>,
     /// The aggregates; may be empty (DISTINCT).
     pub aggregates: Vec<AggregateCall>,
-    /// Whether rows are taken back. Append-only input costs less state, and only it can be
-    /// aggregated by any function.
+    /// Whether the input contains retractions. Append-only input needs less state and supports
+    /// every aggregate function.
     pub input: ChangelogMode,
     /// When results are emitted.
     pub emit: Emit,
-    /// A time to live in place of the job's; zero is for ever.
+    /// A state TTL that overrides the job's; zero means no expiry.
     pub ttl: Option<Duration>,
-    /// Where rows are the lines of a changelog, in any order: 1 of those that come, -1 of those that go.
+    /// For input that consists of changelog records in any order: an expression that is 1 for an
+    /// insertion and -1 for a retraction.
     pub weights: Option<PhysicalExprRef>,
 }
 

@@ -1,4 +1,4 @@
-//! Joins of streams that nothing bounds.
+//! The spec of `ChangelogJoin`.
 
 use std::time::Duration;
 
@@ -13,36 +13,39 @@ use crate::graph::identity::canonical;
 use crate::graph::join::Condition;
 use crate::graph::{ChangelogMode, Facts, OperatorNode, Spec};
 
-/// Output columns: the left ones, then the right ones; for semi and anti joins only one side's.
-/// `filter` is over left ++ right columns whatever the join type.
+/// A join without a time bound.
+///
+/// Output columns: left, then right; semi and anti joins have only one side's columns. `filter` is
+/// over the left and right columns for every join type.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChangelogJoinSpec {
     /// Inner, outer, semi or anti.
     pub join_type: JoinType,
-    /// Indices of the equal columns as (left, right); without any, all rows are in one subtask.
+    /// Indices of the equi-join keys as (left, right). Without keys the join runs in one subtask.
     pub on: Vec<(usize, usize)>,
-    /// Whether nulls are equal: IS NOT DISTINCT FROM.
+    /// Whether NULL keys match each other, as in `IS NOT DISTINCT FROM`.
     pub equal_nulls: bool,
-    /// What else must hold.
+    /// The residual predicate.
     pub filter: Option<PhysicalExprRef>,
-    /// Whether left and right rows are taken back. Those that are not cost less state.
+    /// Whether the left and right inputs contain retractions. Append-only input needs less state.
     pub inputs: [ChangelogMode; 2],
-    /// Times to live of left and right rows in place of the job's; zero is for ever.
+    /// State TTLs of the left and right rows that override the job's; zero means no expiry.
     pub ttl: [Option<Duration>; 2],
-    /// What an inner join of insertions knows of the times of partners.
+    /// A one-sided time bound, for an inner join of append-only inputs.
     pub horizon: Option<Horizon>,
 }
 
 fields!(ChangelogJoinSpec { join_type, on, equal_nulls, filter, inputs, ttl, horizon });
 
-/// A bound on the distance of event times in one direction, by which the rows of one side go with the watermark.
+/// A one-sided bound on the difference of event times, which lets the watermark evict the rows of
+/// one input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Horizon {
-    /// That side: 0 for the left one.
+    /// The input whose rows are evicted: 0 for left, 1 for right.
     pub side: usize,
-    /// Indices of the left and the right time.
+    /// Indices of the left and right event-time columns.
     pub times: [usize; 2],
-    /// How much later than one of its rows a partner is at most, in milliseconds.
+    /// How much later than a row of `side` its match can be, in milliseconds.
     pub reach_ms: i64,
 }
 

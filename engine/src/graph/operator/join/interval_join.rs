@@ -1,4 +1,4 @@
-//! Joins of rows whose times are near each other.
+//! The spec of `IntervalJoin`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
@@ -12,24 +12,27 @@ use crate::graph::join::Condition;
 use crate::graph::{Facts, OperatorNode, Spec};
 use crate::wording::describe_ms;
 
-/// Output columns: the left ones, then the right ones. A pair joins when the keys are equal,
-/// `left.time - right.time` lies in `[lower_ms, upper_ms]` and `filter` holds. A row is dropped
-/// from state when the watermark says that no partner can come any more.
+/// A join of rows whose event times are within an interval of each other.
+///
+/// Two rows match if their keys are equal, `left.time - right.time` is in `[lower_ms, upper_ms]`
+/// and `filter` is true. A row is evicted once the watermark rules out further matches.
+///
+/// Output columns: left, then right.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IntervalJoinSpec {
-    /// Inner, left, right or full; unmatched rows are emitted when they leave the state.
+    /// Inner, left, right or full. Unmatched rows are emitted when they are evicted.
     pub join_type: JoinType,
-    /// Indices of the equal columns as (left, right); may be empty.
+    /// Indices of the equi-join keys as (left, right); may be empty.
     pub on: Vec<(usize, usize)>,
     /// Index of the left side's time column.
     pub left_time: usize,
     /// Index of the right side's time column.
     pub right_time: usize,
-    /// The least difference `left.time - right.time`, in milliseconds.
+    /// The minimum of `left.time - right.time`, in milliseconds.
     pub lower_ms: i64,
-    /// The greatest difference `left.time - right.time`, in milliseconds.
+    /// The maximum of `left.time - right.time`, in milliseconds.
     pub upper_ms: i64,
-    /// What else must hold, over left ++ right columns.
+    /// The residual predicate, over the left and then the right columns.
     pub filter: Option<PhysicalExprRef>,
 }
 

@@ -1,4 +1,4 @@
-//! Joins of a stream with a table.
+//! The spec of `LookupJoin`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
@@ -10,17 +10,19 @@ use crate::graph::identity::canonical;
 use crate::graph::join::Condition;
 use crate::graph::{Facts, Needs, OperatorNode, Spec};
 
-/// The input port at which the table is read, to its end and first.
+/// The input port of the table, which is read completely before the stream.
 pub(crate) const LOOKUP_TABLE: usize = 1;
 
+/// A join of a stream with a bounded table.
+///
 /// Output columns: the stream's (left), then the table's.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LookupJoinSpec {
     /// Inner or left.
     pub join_type: JoinType,
-    /// Indices of the equal columns as (stream, table).
+    /// Indices of the equi-join keys as (stream, table).
     pub on: Vec<(usize, usize)>,
-    /// What else must hold, over stream ++ table columns.
+    /// The residual predicate, over the stream's and then the table's columns.
     pub filter: Option<PhysicalExprRef>,
 }
 

@@ -1,4 +1,4 @@
-//! Joins of rows of the same window.
+//! The spec of `WindowJoin`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::JoinType;
@@ -12,19 +12,21 @@ use crate::graph::identity::canonical;
 use crate::graph::join::Condition;
 use crate::graph::{Facts, OperatorNode, Spec};
 
-/// Output columns: the left ones, then the right ones; for semi and anti joins only one side's.
-/// `filter` is over left ++ right columns whatever the join type.
+/// A join of rows in the same window.
+///
+/// Output columns: left, then right; semi and anti joins have only one side's columns. `filter` is
+/// over the left and right columns for every join type.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WindowJoinSpec {
     /// Inner, outer, semi or anti.
     pub join_type: JoinType,
-    /// Indices of the equal columns as (left, right), without the window's.
+    /// Indices of the equi-join keys as (left, right), excluding the window bounds.
     pub on: Vec<(usize, usize)>,
     /// Indices of `window_start` and `window_end` on the left.
     pub left_window: (usize, usize),
     /// Indices of `window_start` and `window_end` on the right.
     pub right_window: (usize, usize),
-    /// What else must hold.
+    /// The residual predicate.
     pub filter: Option<PhysicalExprRef>,
 }
 

@@ -1,4 +1,4 @@
-//! What is computed OVER the rows of each key.
+//! The spec of `OverAggregate`.
 
 use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::logical_expr::{WindowFrame, WindowFunctionDefinition};
@@ -13,25 +13,26 @@ use crate::graph::order::{check_order, explain_order, order_signature};
 use crate::graph::{ChangelogMode, Emit, Facts, OperatorNode, SortKey, Spec};
 use crate::wording::expression_sql;
 
+/// `OVER` functions with any frame and order.
+///
 /// Output columns: those of the input, then one per call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OverAggregateSpec {
-    /// Indices of the key columns; without any, all rows are taken together, in one subtask.
+    /// Indices of the `PARTITION BY` columns. Without any, the operator runs in one subtask.
     pub keys: Vec<usize>,
-    /// What rows are ordered by, the first first. Those that are alike in it are ordered by their
-    /// other columns, from left to right.
+    /// The sort order. Ties are broken by the other columns, from left to right.
     pub order_by: Vec<SortKey>,
-    /// What is computed.
+    /// The function calls.
     pub calls: Vec<OverCall>,
-    /// Whether rows are taken back.
+    /// Whether the input contains retractions.
     pub input: ChangelogMode,
-    /// When rows are emitted: as they change, or at the end.
+    /// When rows are emitted: on every change, or at the end of input.
     pub emit: Emit,
 }
 
 fields!(OverAggregateSpec { keys, order_by, calls, input, emit });
 
-/// A call of a function OVER rows.
+/// A function call with an `OVER` clause.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OverCall {
     /// An aggregate or window function.
@@ -44,7 +45,7 @@ pub struct OverCall {
     pub distinct: bool,
     /// IGNORE NULLS.
     pub ignore_nulls: bool,
-    /// Of which rows a row's result is.
+    /// The window frame.
     pub frame: WindowFrame,
     /// Name and type of the result.
     pub output: FieldRef,
@@ -96,7 +97,7 @@ impl Spec for OverAggregateSpec {
     fn signature(&self, inputs: &[SchemaRef]) -> Vec<String> {
         let (keys, order) =
             (terse(names(&self.keys, &inputs[0])), order_signature(&self.order_by, &inputs[0]));
-        // What is kept does not depend on what is computed of it.
+        // The state is the input rows, so it does not depend on the calls.
         vec!["over".to_owned(), self.emit.signature(self.input), keys, order]
     }
 }

@@ -1,4 +1,4 @@
-//! What is computed OVER the rows of each key up to each row.
+//! The spec of `RunningAggregate`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
@@ -11,69 +11,72 @@ use crate::graph::fields::fields;
 use crate::graph::order::{check_order, explain_order, order_signature};
 use crate::graph::{AggregateCall, Facts, OperatorNode, SortKey, Spec};
 
+/// `OVER` functions of an append-only stream whose frames end at or before the current row.
+///
 /// Output columns: those of the input, then one per call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RunningAggregateSpec {
-    /// Indices of the key columns; without any, all rows are taken together, in one subtask.
+    /// Indices of the `PARTITION BY` columns. Without any, the operator runs in one subtask.
     pub keys: Vec<usize>,
-    /// An event time that rises, and what rows of one time are ordered by before their other columns. Empty where
-    /// rows are taken as they arrive.
+    /// An ascending event time, then tie-breakers; remaining ties are broken by the other columns.
+    /// Empty for arrival order.
     pub order_by: Vec<SortKey>,
-    /// What is computed.
+    /// The function calls.
     pub calls: Vec<RunningCall>,
 }
 
 fields!(RunningAggregateSpec { keys, order_by, calls });
 
-/// An aggregate of a frame. ROW_NUMBER is a count, and LAG the greatest value of a frame of one row.
+/// An aggregate over a frame. `ROW_NUMBER` is planned as a count, and `LAG` as the maximum over a
+/// one-row frame.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RunningCall {
-    /// It gets rows in their order.
+    /// The aggregate, which receives rows in sort order.
     pub aggregate: AggregateCall,
-    /// Which rows.
+    /// The window frame.
     pub frame: RunningFrame,
-    /// The result of the first rows of a key, before any has entered a frame of ROWS.
+    /// The result for the first rows of a key, before any row has entered a `ROWS` frame.
     pub default: Option<ScalarValue>,
 }
 
 fields!(RunningCall { aggregate, frame, default });
 
-/// How far before a row its frame lies.
+/// A window frame whose bounds are at or before the current row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunningFrame {
-    /// RANGE: distances are times, and peers have one result. Else they are numbers of ROWS.
+    /// True for `RANGE`, where distances are times and peers share a result; false for `ROWS`.
     pub is_range: bool,
-    /// `None` for UNBOUNDED PRECEDING.
+    /// The start of the frame; `None` for `UNBOUNDED PRECEDING`.
     pub start: Option<Distance>,
-    /// 0 for CURRENT ROW.
+    /// The end of the frame; 0 for `CURRENT ROW`.
     pub end: Distance,
 }
 
 fields!(RunningFrame { is_range, start, end });
 
 impl RunningFrame {
-    /// Returns by how much at most an end lies before where it lay for an earlier row, if it ever does: a month before
-    /// March 31 at 1:00 is earlier than a month before March 30 at noon.
+    /// Returns how far a bound can move backwards between consecutive rows, if it can. One month
+    /// before March 31 at 1:00 is earlier than one month before March 30 at noon.
     pub(crate) fn fallback(&self) -> Option<i64> {
         self.start.into_iter().chain([self.end]).find(|it| it.months > 0).map(|it| it.units_per_day)
     }
 }
 
-/// How far an end of a frame is from its row.
+/// The distance of a frame bound before the current row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Distance {
-    /// Months of the calendar, which are counted first.
+    /// Calendar months, which are subtracted first.
     pub months: i64,
-    /// Rows, or what the time counts.
+    /// Rows, or units of the time column.
     pub units: i64,
-    /// How many of these a day has, where there are months.
+    /// The number of units in a day; used only with `months`.
     pub units_per_day: i64,
 }
 
 fields!(Distance { months, units, units_per_day });
 
 impl Distance {
-    /// Returns the position that is so far before another.
+    /// Returns the position at this distance before `position`.
     pub(crate) fn before(self, position: i64) -> i64 {
         if self.months == 0 {
             return position.saturating_sub(self.units);

@@ -1,4 +1,4 @@
-//! The first rows that come.
+//! The spec of `Limit`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -6,12 +6,12 @@ use crate::Result;
 use crate::graph::fields::fields;
 use crate::graph::{Facts, OperatorNode, Spec};
 
-/// LIMIT and OFFSET of rows that come in any order.
+/// `LIMIT` and `OFFSET` without `ORDER BY`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LimitSpec {
-    /// How many rows are left out first.
+    /// The number of rows to skip.
     pub offset: u64,
-    /// How many rows are passed on after that.
+    /// The number of rows to emit after that.
     pub count: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Rows in an order.
+//! The spec of `Sort`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -7,12 +7,12 @@ use crate::graph::fields::fields;
 use crate::graph::order::{check_order, explain_order, order_signature};
 use crate::graph::{Facts, OperatorNode, SortKey, Spec};
 
-/// ORDER BY of rows that end.
+/// `ORDER BY` over bounded input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SortSpec {
-    /// What the rows are sorted by, the first first.
+    /// The sort order.
     pub keys: Vec<SortKey>,
-    /// How many of the first rows are wanted at most.
+    /// The maximum number of rows to emit; `u64::MAX` for all.
     pub count: u64,
 }
 

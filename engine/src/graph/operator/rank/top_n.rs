@@ -1,4 +1,4 @@
-//! The first rows of each key.
+//! The spec of `TopN`.
 
 use std::time::Duration;
 
@@ -11,32 +11,34 @@ use crate::graph::fields::{fields, variants};
 use crate::graph::order::{check_order, explain_order, order_signature};
 use crate::graph::{ChangelogMode, Emit, Facts, OperatorNode, SortKey, Spec};
 
-/// Output columns: those of the input, then the row's number where that is wanted.
+/// The first N rows of each key.
+///
+/// Output columns: those of the input, then the rank if `numbered` is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopNSpec {
-    /// Indices of the key columns; without any, all rows are numbered together, in one subtask.
+    /// Indices of the `PARTITION BY` columns. Without any, the operator runs in one subtask.
     pub keys: Vec<usize>,
-    /// What rows are ordered by, the first first. Those that are alike in it are ordered by their
-    /// other columns, from left to right.
+    /// The sort order. Ties are broken by the other columns, from left to right.
     pub order_by: Vec<SortKey>,
-    /// How rows are numbered.
+    /// The ranking function.
     pub ranking: Ranking,
-    /// Rows up to this number are left out.
+    /// Rows up to this rank are skipped.
     pub offset: u64,
-    /// Rows up to this number are passed on.
+    /// Rows up to this rank are emitted.
     pub last: u64,
-    /// Whether the number is a column of the output.
+    /// Whether the rank is an output column.
     pub numbered: bool,
-    /// Whether rows are taken back. Of those that are not, only the first are kept.
+    /// Whether the input contains retractions. For append-only input, only the top rows are stored.
     pub input: ChangelogMode,
-    /// When rows are emitted: as they change, or at the end.
+    /// When rows are emitted: on every change, or at the end of input.
     pub emit: Emit,
-    /// A key that is a time of a window, and by how many ms the watermark has to be beyond it until the window is over.
-    /// Its final rows are emitted then, and forgotten.
+    /// For a window Top-N: the key that is a window time, and how many milliseconds the watermark
+    /// must be past it for the window to close. Its final rows are then emitted and dropped.
     pub window: Option<(usize, i64)>,
-    /// Whether keys with several rows are counted: they are those of a table.
+    /// Whether `keys` is the primary key of a sink, so that keys with several rows are counted in
+    /// [`Counts::crowded_keys`](crate::state::Counts::crowded_keys).
     pub expects_one: bool,
-    /// The time to live of its keys in place of the job's; zero is for ever.
+    /// A state TTL that overrides the job's; zero means no expiry.
     pub ttl: Option<Duration>,
 }
 
@@ -54,14 +56,14 @@ fields!(TopNSpec {
     ttl
 });
 
-/// How rows are numbered within their key.
+/// The function that ranks the rows of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
 pub enum Ranking {
-    /// ROW_NUMBER: each row has a number of its own.
+    /// `ROW_NUMBER`: every row has a distinct number.
     RowNumber,
-    /// RANK: rows that are alike in what they are ordered by have the number of the first of them.
+    /// `RANK`: peers share the row number of the first of them.
     Rank,
-    /// DENSE_RANK: as RANK, without gaps.
+    /// `DENSE_RANK`: like `RANK`, without gaps.
     DenseRank,
 }
 

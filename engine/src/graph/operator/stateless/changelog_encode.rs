@@ -1,4 +1,4 @@
-//! Changes as rows that say their kind.
+//! The spec of `ChangelogEncode`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -7,7 +7,7 @@ use crate::graph::check::check_columns;
 use crate::graph::explain::{list, names};
 use crate::graph::{Facts, OperatorNode, Origins, Spec};
 
-/// The columns that an update leaves as they are.
+/// The indices of the upsert key, which distinguishes an update from a deletion and an insertion.
 pub type ChangelogEncodeSpec = Vec<usize>;
 
 impl Spec for ChangelogEncodeSpec {

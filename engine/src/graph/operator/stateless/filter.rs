@@ -1,4 +1,4 @@
-//! Rows for which a condition holds.
+//! The spec of `Filter`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
@@ -8,7 +8,7 @@ use crate::graph::identity::canonical;
 use crate::graph::{Facts, OperatorNode, Spec};
 use crate::wording::expression_sql;
 
-/// The condition.
+/// The predicate.
 pub type FilterSpec = PhysicalExprRef;
 
 impl Spec for FilterSpec {

@@ -1,4 +1,4 @@
-//! Values that a row gets once.
+//! The spec of `Materialize`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;
@@ -10,14 +10,17 @@ use crate::graph::fields::fields;
 use crate::graph::identity::canonical;
 use crate::graph::{ChangelogMode, Facts, OperatorNode, Spec};
 
-/// Output columns: those of the input, one per value, and a BIGINT that rises in the order in which rows arrive.
+/// Evaluates non-deterministic expressions once per row.
+///
+/// Output columns: those of the input, one per value, and a `BIGINT` sequence number in arrival
+/// order.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MaterializeSpec {
-    /// Indices of the columns by which rows are divided; without any, all are in one subtask.
+    /// Indices of the partitioning columns. Without any, the operator runs in one subtask.
     pub keys: Vec<usize>,
-    /// What would be something else if it were computed again.
+    /// The non-deterministic expressions.
     pub values: Vec<PhysicalExprRef>,
-    /// Whether rows are taken back. Nothing is kept of those that are not.
+    /// Whether the input contains retractions. For append-only input, no rows are stored.
     pub input: ChangelogMode,
 }
 

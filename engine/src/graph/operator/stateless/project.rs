@@ -1,4 +1,4 @@
-//! Columns that are computed of each row.
+//! The spec of `Project`.
 
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_expr::PhysicalExprRef;

@@ -1,4 +1,4 @@
-//! Rows for the elements of arrays.
+//! The spec of `Unnest`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -8,12 +8,15 @@ use crate::graph::explain::{list, names, terse};
 use crate::graph::fields::fields;
 use crate::graph::{Facts, OperatorNode, Origins, Spec};
 
-/// Output columns: those of the input, with elements in the places of arrays.
+/// Expands arrays into rows.
+///
+/// Output columns: those of the input, with each array replaced by its element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnnestSpec {
-    /// Indices of the arrays. Several go side by side, the shorter ones filled up with nulls.
+    /// Indices of the array columns. Several arrays are zipped, and the shorter ones padded with
+    /// NULL.
     pub arrays: Vec<usize>,
-    /// Whether an array that is null counts as one with a null in it, and not as an empty one.
+    /// Whether a NULL array yields one row with NULL instead of no rows.
     pub keeps_nulls: bool,
 }
 

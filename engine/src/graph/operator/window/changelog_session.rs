@@ -1,4 +1,4 @@
-//! Sessions of rows that come and go.
+//! The spec of `ChangelogSession`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -8,13 +8,15 @@ use crate::graph::fields::fields;
 use crate::graph::operator::SessionAssignSpec;
 use crate::graph::{Facts, OperatorNode, Spec};
 
-/// Input: the lines of a changelog. Output columns: those of the input, then `window_start`, `window_end`,
-/// `window_time` and the time at which the session was found to be over, which alone is above the watermark.
+/// Session windows over changelog records.
+///
+/// Output columns: those of the input, then `window_start`, `window_end`, `window_time` and the
+/// time at which the session closed. Only that last time is guaranteed to be above the watermark.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangelogSessionSpec {
-    /// How sessions are cut.
+    /// The keys, time column and gap of the sessions.
     pub sessions: SessionAssignSpec,
-    /// Index of the column that says +I, -U, +U or -D; in the output it is +I.
+    /// Index of the row kind column. In the output it is always `+I`.
     pub kind: usize,
 }
 

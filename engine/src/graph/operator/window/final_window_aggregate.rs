@@ -1,4 +1,4 @@
-//! The half of a window's aggregation after the exchange.
+//! The spec of `FinalWindowAggregate`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -6,13 +6,15 @@ use crate::Result;
 use crate::graph::fields::fields;
 use crate::graph::{Facts, OperatorNode, Spec, WindowAggregateSpec};
 
-/// Takes what the local half sends. It keeps and emits what the whole would, and goes by its name: so checkpoints and
-/// metrics are the same at any parallelism.
+/// The second phase of a window aggregate, which merges partial aggregates after the exchange.
+///
+/// It has the name, state and output of the single-phase operator, so checkpoints and metrics are
+/// the same at any parallelism.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FinalWindowAggregateSpec {
-    /// The columns of the rows that the local half takes.
+    /// The input schema of the local phase.
     pub rows: SchemaRef,
-    /// What both halves do together, over these rows.
+    /// The equivalent single-phase aggregate, over `rows`.
     pub whole: WindowAggregateSpec,
 }
 

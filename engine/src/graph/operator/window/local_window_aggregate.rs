@@ -1,4 +1,4 @@
-//! The half of a window's aggregation before the exchange.
+//! The spec of `LocalWindowAggregate`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -6,12 +6,14 @@ use crate::Result;
 use crate::graph::fields::fields;
 use crate::graph::{Facts, Needs, OperatorNode, Spec, WindowAggregateSpec};
 
-/// Rows become partial aggregates per key and slice of time, which are sent on before the watermark that passes the
-/// slice. Output columns: the keys, the states of the aggregates, the number of rows unless one of these is COUNT(*),
-/// then the slice's start and end.
+/// The first phase of a window aggregate, which pre-aggregates per key and slice before the
+/// exchange. A slice is emitted before the watermark that passes it.
+///
+/// Output columns: the keys, the accumulator states, the row count unless one aggregate is
+/// `COUNT(*)`, then the start and end of the slice.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LocalWindowAggregateSpec {
-    /// What both halves do together.
+    /// The equivalent single-phase aggregate.
     pub whole: WindowAggregateSpec,
 }
 

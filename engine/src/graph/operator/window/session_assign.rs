@@ -1,4 +1,4 @@
-//! Windows that last as long as rows keep coming.
+//! The spec of `SessionAssign`.
 
 use arrow::datatypes::SchemaRef;
 
@@ -9,15 +9,17 @@ use crate::graph::fields::fields;
 use crate::graph::{Facts, OperatorNode, Spec};
 use crate::wording::describe_ms;
 
+/// Session windows over an append-only stream.
+///
 /// Output columns: those of the input, then `window_start`, `window_end` and `window_time`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionAssignSpec {
     /// Indices of the key columns; each key has sessions of its own.
     pub keys: Vec<usize>,
-    /// Index of the event time's column.
+    /// Index of the event-time column.
     pub time: usize,
-    /// A session ends so long after its last row, in milliseconds, positive. A row that comes just then
-    /// belongs to it.
+    /// The positive gap after its last row at which a session ends, in milliseconds. A row at
+    /// exactly that time still extends the session.
     pub gap_ms: i64,
 }
 

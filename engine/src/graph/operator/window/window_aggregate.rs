@@ -1,4 +1,4 @@
-//! Aggregation per window and key.
+//! The spec of `WindowAggregate`.
 
 use arrow::datatypes::{Schema, SchemaRef};
 
@@ -9,13 +9,15 @@ use crate::graph::explain::{names, terse};
 use crate::graph::fields::fields;
 use crate::graph::{AggregateCall, Facts, OperatorNode, Spec, WindowSpec};
 
-/// Output columns: the keys, one per aggregate, then `window_start`, `window_end` and
-/// `window_time` (TIMESTAMP(3)).
+/// Aggregation per window and key.
+///
+/// Output columns: the keys, one per aggregate, then `window_start`, `window_end` and `window_time`
+/// (`TIMESTAMP(3)`).
 #[derive(Debug, Clone, PartialEq)]
 pub struct WindowAggregateSpec {
-    /// Which windows rows fall into.
+    /// How rows are assigned to windows.
     pub window: WindowSpec,
-    /// Indices of the key columns, without the window's; may be empty.
+    /// Indices of the key columns, excluding the window bounds; may be empty.
     pub keys: Vec<usize>,
     /// The aggregates; may be empty (DISTINCT per window).
     pub aggregates: Vec<AggregateCall>,

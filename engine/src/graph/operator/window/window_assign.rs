@@ -1,4 +1,4 @@
-//! Rows with the windows that they are in.
+//! The spec of `WindowAssign`.
 
 use arrow::datatypes::SchemaRef;
 

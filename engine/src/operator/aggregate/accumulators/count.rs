@@ -1,4 +1,4 @@
-//! COUNT.
+//! `COUNT`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::{Column, each_row, integers, pick};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
-/// Counts the rows of which no argument is null.
+/// Counts the rows in which no argument is NULL. State: the count.
 #[derive(Default)]
 pub(super) struct Count {
     counts: Pages<i64>,

@@ -1,4 +1,4 @@
-//! DISTINCT before an aggregate that can take values back.
+//! `DISTINCT`, in front of another accumulator.
 
 use std::borrow::Borrow;
 use std::hash::{BuildHasher, Hash};
@@ -15,28 +15,32 @@ use crate::state::memory::pages::Pages;
 use crate::state::memory::partitioned_table::PartedTable;
 use crate::{Error, Result};
 
-/// Places for recent values. They are made once the table is that many times as large.
+/// The size of the cache of recent values, which is used once the table is `RECENT_SHARE` times as
+/// large.
 const RECENT_VALUES: usize = 4096;
 const RECENT_SHARE: usize = 4;
 
 /// A group and one of its values.
 type Recent<T> = Option<(u32, T)>;
 
-/// Counts each group's values, and hands a value on when it appears and when it disappears.
+/// Counts each group's values. The inner accumulator gets an insertion when a value first appears
+/// and a retraction when it disappears.
+///
+/// State: a list of values, a list of their counts, then the inner state.
 pub(super) struct Distinct<V: Values> {
     values: V,
     counts: Counts<V>,
-    /// Values that were seen lately, each at the one place of its hash. Where none is taken back it makes no difference
-    /// how often one came, and these are in the processor's cache, unlike the table of all.
+    /// A direct-mapped cache of recent values. Without retractions the counts do not matter, so a
+    /// hit can skip the main table, which does not fit in the CPU cache.
     recent: Option<Vec<Recent<V::Owned>>>,
     inner: Box<dyn Column>,
 }
 
-/// The values of all groups with their counts. One table for all takes less than one each.
+/// The values of all groups with their counts. One shared table is smaller than one per group.
 struct Counts<V: Values> {
     entries: PartedTable<Held<V::Owned>>,
     hasher: DefaultHashBuilder,
-    /// The number of values held of each group.
+    /// The number of distinct values of each group.
     of_group: Pages<u32>,
     heap_bytes: usize,
 }
@@ -79,7 +83,7 @@ impl<V: Values> Counts<V> {
 }
 
 impl<V: Values> Counts<V> {
-    /// Forgets the values of groups. All are looked through for them, once.
+    /// Removes the values of groups, in one scan of the table.
     fn free(&mut self, ids: &[u32]) {
         if ids.iter().all(|id| self.of_group[*id as usize] == 0) {
             return;
@@ -98,7 +102,7 @@ impl<V: Values> Counts<V> {
     }
 }
 
-/// Makes an unsized value hashable in a tuple.
+/// Creates an unsized value hashable in a tuple.
 struct Keyed<'a, T: ?Sized>(&'a T);
 
 impl<T: Hash + ?Sized> Hash for Keyed<'_, T> {
@@ -108,7 +112,7 @@ impl<T: Hash + ?Sized> Hash for Keyed<'_, T> {
 }
 
 impl<V: Values> Distinct<V> {
-    /// Hands distinct values on to `inner`.
+    /// Wraps `inner`, which receives the distinct values.
     pub(super) fn new(values: V, inner: Box<dyn Column>, mode: ChangelogMode) -> Self {
         let counts = Counts {
             entries: PartedTable::default(),
@@ -121,7 +125,7 @@ impl<V: Values> Distinct<V> {
         Self { values, counts, recent, inner }
     }
 
-    /// Returns the rows that count and whose values were not seen lately; `None` where that is not known.
+    /// Returns the rows with a non-zero weight that miss the cache; `None` if there is no cache.
     fn unseen(
         &mut self,
         ids: &[u32],

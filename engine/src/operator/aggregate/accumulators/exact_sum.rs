@@ -1,19 +1,19 @@
-//! Sums of floats that are not rounded until they are read.
+//! Exact sums of floats, rounded only when they are read.
 //!
-//! A float is a whole number times a power of two, so a fixed-point number that is long enough holds
-//! any sum of them (Kulisch's accumulator). Here only the digits are kept that values have reached.
+//! A float is an integer times a power of two, so a long enough fixed-point number holds any sum
+//! exactly (a Kulisch accumulator). Only the digits that values have reached are stored.
 
 use num_bigint::{BigInt, Sign};
 
 const DIGIT_BITS: i32 = 64;
 const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
-/// The power of two of the least float above zero.
+/// The exponent of the smallest positive float.
 const LEAST_EXPONENT: i32 = -1074;
 
 /// A sum of finite floats, or of their squares.
 #[derive(Debug, Default)]
 pub(super) struct ExactSum {
-    /// The place of the first digit; the one at 0 counts ones.
+    /// The position of the first digit; position 0 is the units digit.
     first: i32,
     /// Each has room for 2⁶³ additions, so nothing is ever carried.
     digits: Vec<i128>,
@@ -60,17 +60,17 @@ impl ExactSum {
         &mut self.digits[index]
     }
 
-    /// Tells whether all that was added has been taken away.
+    /// Returns whether the sum is exactly zero.
     pub(super) fn is_zero(&self) -> bool {
         self.digits.iter().all(|digit| *digit == 0)
     }
 
-    /// Returns what it takes beyond its own size, in bytes.
+    /// Returns its heap memory, in bytes.
     pub(super) fn heap_bytes(&self) -> usize {
         self.digits.capacity() * size_of::<i128>()
     }
 
-    /// Returns the sum as a whole number and the power of two that it counts.
+    /// Returns the sum as an integer mantissa and a binary exponent.
     pub(super) fn value(&self) -> (BigInt, i32) {
         let digits = self.digits.iter().rev();
         (
@@ -79,13 +79,13 @@ impl ExactSum {
         )
     }
 
-    /// Returns its bytes in a checkpoint.
+    /// Returns its checkpoint encoding.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let digits = self.digits.iter().flat_map(|digit| digit.to_le_bytes());
         self.first.to_le_bytes().into_iter().chain(digits).collect()
     }
 
-    /// Reads [such bytes](Self::to_bytes), `None` where they are others.
+    /// The inverse of [`to_bytes`](Self::to_bytes); `None` for malformed bytes.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (first, digits) = bytes.split_first_chunk()?;
         let (digits, []) = digits.as_chunks() else { return None };
@@ -101,7 +101,7 @@ pub(crate) fn exact_sum_bytes(value: f64) -> Vec<u8> {
     sum.to_bytes()
 }
 
-/// Returns the magnitude of a finite float as a whole number and the power of two that it counts.
+/// Returns the magnitude of a finite float as an integer mantissa and a binary exponent.
 fn parts(value: f64) -> (u64, i32) {
     let bits = value.abs().to_bits();
     let fraction = bits & ((1 << FRACTION_BITS) - 1);
@@ -114,11 +114,11 @@ fn parts(value: f64) -> (u64, i32) {
 /// Returns `whole` × 2^`exponent` / `divisor` as a float.
 pub(super) fn rounded((whole, exponent): (BigInt, i32), divisor: f64) -> f64 {
     let dropped = whole.bits().saturating_sub(u64::BITS.into());
-    // Of the bits that are dropped it counts whether there are any: they break a tie.
+    // The sticky bit records whether any dropped bit was set, which breaks ties.
     let sticky = whole.trailing_zeros().is_some_and(|zeros| zeros < dropped);
     let (sign, magnitude) = whole.into_parts();
     let leading = (magnitude >> dropped).iter_u64_digits().next().unwrap_or(0) | u64::from(sticky);
-    // The power alone may be beyond all floats where the product is not.
+    // The power of two alone may overflow even if the product does not.
     let exponent = (exponent + dropped as i32).clamp(-2000, 2000);
     let value =
         leading as f64 / divisor * 2_f64.powi(exponent / 2) * 2_f64.powi(exponent - exponent / 2);

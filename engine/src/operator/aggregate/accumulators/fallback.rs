@@ -1,4 +1,4 @@
-//! Any other aggregate function, by one of DataFusion's accumulators per group.
+//! The fallback for all other aggregate functions: one DataFusion accumulator per group.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::operator::aggregate::call::Aggregate;
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
-/// What an accumulator is assumed to take at least, in bytes.
+/// The assumed minimum size of an accumulator, in bytes.
 const ACCUMULATOR_BYTES: usize = 64;
 
-/// An accumulator for each group that has one.
+/// One DataFusion accumulator per group, for append-only input. State: that of the accumulator.
 pub(super) struct Accumulated {
     aggregate: Arc<Aggregate>,
     groups: Pages<Option<Group>>,
@@ -26,11 +26,11 @@ pub(super) struct Accumulated {
 /// A group's accumulator.
 struct Group {
     accumulator: Box<dyn Accumulator>,
-    /// What it held when that was last found out.
+    /// Its size when last measured.
     held_bytes: usize,
     updates: usize,
-    /// After how many updates it is found out again. Some accumulators look through all that they
-    /// hold, so that happens once it may be an eighth more.
+    /// The update count at which it is measured again. Measuring can scan the whole accumulator, so
+    /// it waits for an eighth more updates.
     look_at: usize,
 }
 
@@ -39,7 +39,7 @@ impl Group {
         Self { accumulator, held_bytes: 0, updates: 0, look_at: 0 }
     }
 
-    /// Notes an update. Returns what the accumulator held before and holds now, as far as is known.
+    /// Records an update. Returns the previous and current size estimates.
     fn note_update(&mut self) -> (usize, usize) {
         let before = self.held_bytes;
         if self.updates >= self.look_at {
@@ -52,7 +52,7 @@ impl Group {
 }
 
 impl Accumulated {
-    /// Starts without groups.
+    /// Creates an instance without groups.
     pub(super) fn new(aggregate: Arc<Aggregate>) -> Self {
         Self { aggregate, groups: Pages::default(), held_bytes: 0 }
     }
@@ -70,7 +70,7 @@ impl Accumulated {
         self.aggregate.failed(error)
     }
 
-    /// Returns a group's state. Reading it may consume it, so it is given back at once.
+    /// Returns a group's state. Reading it may consume the accumulator, which is therefore rebuilt.
     fn state_of(&mut self, id: u32) -> Result<Vec<ScalarValue>> {
         let state = self.group(id)?.accumulator.state().map_err(|error| self.failed(error))?;
         if !self.aggregate.is_incremental() {
@@ -126,7 +126,7 @@ impl Column for Accumulated {
             let result = if self.aggregate.is_incremental() {
                 self.group(*id)?.accumulator.evaluate()
             } else {
-                // Evaluating may consume as well: a copy is evaluated.
+                // Evaluation may consume the accumulator too, so it uses a copy.
                 let state = self.state_of(*id)?;
                 self.of_state(&state)?.evaluate()
             };
@@ -183,7 +183,7 @@ impl Column for Accumulated {
     }
 }
 
-/// Puts values into a column; `example` gives the type where there are none.
+/// Builds a column from scalars. `example` supplies the type if there are none.
 pub(super) fn column(
     values: Vec<ScalarValue>,
     example: impl FnOnce() -> Result<ScalarValue>,

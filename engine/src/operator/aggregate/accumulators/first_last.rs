@@ -1,4 +1,4 @@
-//! FIRST_VALUE and LAST_VALUE in the order in which rows come.
+//! `FIRST_VALUE` and `LAST_VALUE` in arrival order.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use super::{Column, misfit};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
-/// Keeps the first or last value.
+/// Keeps the first or last value. State: the value, and whether there is one.
 pub(super) struct Edge<V: Values> {
     values: V,
     held: Pages<Option<V::Owned>>,
-    /// Whether a group has a value, null being one unless nulls are ignored.
+    /// Whether a group has a value. NULL counts as one unless nulls are ignored.
     seen: Pages<bool>,
     last: bool,
     nulls: bool,
@@ -22,7 +22,8 @@ pub(super) struct Edge<V: Values> {
 }
 
 impl<V: Values> Edge<V> {
-    /// Keeps the `last` or else the first value, `nulls` among them or not.
+    /// Keeps the last value if `last` is set, and otherwise the first. `nulls` includes NULL
+    /// values.
     pub(super) fn new(values: V, last: bool, nulls: bool) -> Self {
         Self { values, held: Pages::default(), seen: Pages::default(), last, nulls, heap_bytes: 0 }
     }

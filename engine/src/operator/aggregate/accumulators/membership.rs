@@ -1,4 +1,4 @@
-//! Which rows a group has had since it began.
+//! Tracks the rows of each group, to recognise retractions of expired rows.
 
 use std::sync::Arc;
 
@@ -11,19 +11,20 @@ use crate::hash::hash_columns;
 use crate::operator::aggregate::call::Arguments;
 use crate::state::memory::pages::Pages;
 
-/// Different rows that a group tells apart. Rows that expire further up are never taken back, and a group that lives on
-/// must not grow by them for ever.
+/// The maximum number of distinct rows tracked per group. Rows that expire upstream are never
+/// retracted, and must not make a long-lived group grow forever.
 const MEMBERS_MAX: usize = 256;
-/// In place of a hash, for the rows beyond those and for those of a checkpoint that does not list any.
+/// A wildcard hash, for rows beyond that limit and rows from a checkpoint without membership.
 const ANY_ROW: i64 = 0;
 
-/// The hash of what the aggregates take of a row, and how often it is there.
+/// The hash of a row's aggregate arguments, and its multiplicity.
 type Member = (i64, i64);
 
-/// Tells the retraction of a group's own row from that of a row which has expired with an earlier group of its key.
+/// Distinguishes the retraction of a group's own row from that of a row that expired with an
+/// earlier group of the same key.
 #[derive(Default)]
 pub(crate) struct Members {
-    /// In the order of the hashes.
+    /// Sorted by hash.
     groups: Pages<Vec<Member>>,
     heap_bytes: usize,
     hashes: Vec<u64>,
@@ -38,8 +39,8 @@ impl Members {
         self.groups.grow(groups, Vec::new);
     }
 
-    /// Adds rows to their groups, or takes them out. Retractions of rows that are not there get the weight 0; returns
-    /// how many these are.
+    /// Inserts or retracts rows. Retractions of unknown rows get the weight 0; returns their
+    /// number.
     pub(crate) fn update(
         &mut self,
         ids: &[u32],
@@ -80,7 +81,7 @@ impl Members {
         }
     }
 
-    /// Takes one copy of a row out, and tells whether there was one.
+    /// Removes one copy of a row, and returns whether there was one.
     fn remove(&mut self, id: u32, hash: i64) -> bool {
         let group = &mut self.groups[id as usize];
         let Ok(place) = group.binary_search_by_key(&hash, |member| member.0) else { return false };
@@ -91,7 +92,7 @@ impl Members {
         true
     }
 
-    /// Forgets groups.
+    /// Resets groups.
     pub(crate) fn free(&mut self, ids: &[u32]) {
         for id in ids {
             self.heap_bytes -= heap_bytes(&std::mem::take(&mut self.groups[*id as usize]));
@@ -105,7 +106,8 @@ impl Members {
         lists(groups.map(Vec::len).collect(), Arc::new(Int64Array::from(hashes)), copies)
     }
 
-    /// Takes the state of groups with so many rows back. They have none where they were saved without a time to live.
+    /// Restores groups with the row counts `rows`. `state` is empty if they were saved without a
+    /// TTL.
     pub(crate) fn restore(&mut self, ids: &[u32], rows: &[i64], state: &[ArrayRef]) -> Result<()> {
         if state.is_empty() {
             let filled = ids.iter().zip(rows).filter(|(_, rows)| **rows > 0);
@@ -120,7 +122,7 @@ impl Members {
         Ok(())
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.groups.memory_bytes() + self.heap_bytes
     }

@@ -1,4 +1,4 @@
-//! MIN and MAX of rows that are never taken back.
+//! `MIN` and `MAX` over append-only input.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -10,11 +10,11 @@ use super::values::Values;
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
-/// Keeps the least or greatest value.
+/// Keeps the minimum or maximum. State: that value.
 pub(super) struct MinMax<V: Values> {
     values: V,
     best: Pages<Option<V::Owned>>,
-    /// How a value compares with the best one that takes its place.
+    /// How a value must compare with the current result to replace it.
     better: Ordering,
     heap_bytes: usize,
 }

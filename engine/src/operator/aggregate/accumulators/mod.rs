@@ -1,7 +1,7 @@
-//! Aggregates of groups that live on: one column per aggregate, indexed by group.
+//! Accumulators for long-lived groups: one per aggregate, indexed by group id.
 //!
-//! Unlike DataFusion's accumulators these can be read without being consumed, take rows back,
-//! and free single groups.
+//! Unlike DataFusion's accumulators, these can be read without being consumed, support retraction,
+//! and free individual groups.
 
 mod count;
 mod distinct;
@@ -49,41 +49,43 @@ pub(crate) use exact_sum::exact_sum_bytes;
 pub(crate) use membership::Members;
 pub(crate) use window_distinct::WindowDistinct;
 
-/// One aggregate of all groups. Ids are below what it was last [grown](Self::grow) to.
+/// The state of one aggregate for all groups. Ids must be below the size given to
+/// [`grow`](Self::grow).
 pub(crate) trait Column: Send {
     /// Makes room for ids below `groups`.
     fn grow(&mut self, groups: usize);
 
-    /// Adds rows: row n belongs to group `ids[n]` and counts `weights[n]` times: 1, -1, or 0
-    /// where it is left out; without weights each counts once.
+    /// Accumulates rows. Row `n` belongs to group `ids[n]` and has the weight `weights[n]`: 1 to
+    /// insert, -1 to retract or 0 to skip. Without weights, all rows are insertions.
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()>;
 
-    /// Returns the results of groups.
+    /// Returns the current results of groups, without consuming them.
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef>;
 
-    /// Tells whether nothing is held of a group, so that it may be forgotten.
+    /// Returns whether a group's state is empty, so that it can be freed.
     fn is_zero(&self, id: u32) -> bool;
 
-    /// Forgets groups.
+    /// Resets groups to the empty state.
     fn free(&mut self, ids: &[u32]);
 
-    /// Returns the number of columns of its state.
+    /// Returns the number of columns that [`state`](Self::state) returns.
     fn state_columns(&self) -> usize;
 
-    /// Returns the state of groups.
+    /// Returns the state of groups for a checkpoint, one row per id.
     fn state(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>>;
 
-    /// Takes the state of groups back.
+    /// Restores groups from the columns that [`state`](Self::state) returned.
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()>;
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     fn memory_bytes(&self) -> usize;
 }
 
-/// Adds the rows to a column that FILTER takes. They are picked first: a branch for each row is hard to predict.
+/// Accumulates the rows that pass `FILTER`. They are gathered first, because a branch per row is
+/// hard to predict.
 ///
 /// # Errors
-/// `Compute` where the aggregate fails.
+/// `Compute` if the aggregate fails.
 pub(crate) fn update_filtered(
     column: &mut dyn Column,
     ids: &[u32],
@@ -105,10 +107,10 @@ pub(crate) fn update_filtered(
     column.update(&ids, &values, weights.as_deref())
 }
 
-/// Makes the column of an aggregate.
+/// Chooses the accumulator for an aggregate call.
 ///
 /// # Errors
-/// `Invalid` where rows may be taken back and its arguments cannot be compared.
+/// `Invalid` if the input has retractions and the arguments cannot be compared.
 pub(crate) fn column(
     call: &AggregateCall,
     aggregate: &Arc<Aggregate>,
@@ -150,10 +152,11 @@ pub(crate) fn column(
     }
 }
 
-/// Puts a frame around the column of an aggregate, which can take rows back where the frame has a start.
+/// Wraps an accumulator in a sliding frame. If the frame has a start, `inner` must support
+/// retraction.
 ///
 /// # Errors
-/// `Invalid` where arguments of these types cannot be kept.
+/// `Invalid` if arguments of these types cannot be stored.
 pub(crate) fn framed(
     inner: Box<dyn Column>,
     kinds: &[DataType],
@@ -163,17 +166,17 @@ pub(crate) fn framed(
     make(kinds, Shape::Framed(several, frame, inner))
 }
 
-/// What is kept of the values that an aggregate sees.
+/// Which argument values an accumulator stores.
 enum Shape {
-    /// The least or greatest.
+    /// Only the minimum or maximum.
     MinMax(Ordering),
-    /// All, with their counts, for the least or greatest.
+    /// All values with their counts, for a retractable minimum or maximum.
     Ordered(Ordering),
     /// The first or last.
     Edge { last: bool, nulls: bool },
-    /// All, with their counts; the column gets each value once.
+    /// All values with their counts; the inner accumulator sees each value once.
     Distinct(Box<dyn Column>, ChangelogMode),
-    /// Those that will enter or leave a frame.
+    /// The values that have yet to enter or leave a frame.
     Framed(Option<Fields>, RunningFrame, Box<dyn Column>),
 }
 
@@ -189,7 +192,7 @@ fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
             }
         }
     }
-    // Few types are compiled in, since each is compiled for every shape.
+    // Few types are specialised, because each is compiled for every shape.
     Ok(match kinds {
         [kind @ (DataType::Int32 | DataType::Date32 | DataType::Time32(_))] => {
             with(Natives::<Int32Type>::new(kind), shape)
@@ -207,7 +210,7 @@ fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
     })
 }
 
-/// Calls `visit` with row, group and weight of each row that has a value and counts.
+/// Calls `visit` with the row, group and weight of each non-null row with a non-zero weight.
 fn each_row(
     ids: &[u32],
     nulls: Option<&NullBuffer>,
@@ -245,7 +248,7 @@ fn misfit(expected: &str, found: &ArrayRef) -> Error {
     }
 }
 
-/// Returns the state of groups that hold values with counts: a list of each, `lengths` long.
+/// Encodes per-group values and counts as two list columns, with lists of `lengths`.
 fn lists(lengths: Vec<usize>, values: ArrayRef, counts: Vec<i64>) -> Vec<ArrayRef> {
     let offsets = OffsetBuffer::from_lengths(lengths);
     let list = |items: ArrayRef| -> ArrayRef {
@@ -255,7 +258,7 @@ fn lists(lengths: Vec<usize>, values: ArrayRef, counts: Vec<i64>) -> Vec<ArrayRe
     vec![list(values), list(Arc::new(Int64Array::from(counts)))]
 }
 
-/// Takes [lists] apart: values, counts, and the group of each.
+/// The inverse of [`lists`]: returns the values, their counts and the group of each.
 fn unlist(ids: &[u32], state: &[ArrayRef]) -> Result<(ArrayRef, Int64Array, Vec<u32>)> {
     let [values, counts, ..] = state else {
         return Err(Error::Internal("a state lacks lists".to_owned()));

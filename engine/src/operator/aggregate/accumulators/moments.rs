@@ -1,7 +1,8 @@
-//! Sums, averages and variances of floats that may be taken back.
+//! Retractable sums, averages and variances of floats.
 //!
-//! In floats 1e20 + 1 - 1e20 is 0, and nothing takes an infinity out again. So sums are exact, and
-//! what is no finite number is counted apart: a result depends on the rows that are left alone.
+//! In floating point, 1e20 + 1 - 1e20 is 0, and an infinity cannot be subtracted again. Sums are
+//! therefore exact and non-finite values are counted separately, so a result depends only on the
+//! remaining rows.
 
 use std::sync::Arc;
 
@@ -13,12 +14,12 @@ use super::{Column, each_row, integers, misfit};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
-/// What is computed of a group's values.
+/// The statistic that is computed from a group's moments.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Statistic {
     Sum,
     Average,
-    /// The variance of a sample or a population, or its root: the standard deviation.
+    /// The sample or population variance, or its square root, the standard deviation.
     Spread {
         of_sample: bool,
         is_root: bool,
@@ -26,7 +27,7 @@ pub(super) enum Statistic {
 }
 
 impl Statistic {
-    /// Returns what an aggregate function computes, if it is one of these.
+    /// Returns the statistic that an aggregate function computes, if it is one of these.
     pub(super) fn named(function: &str) -> Option<Self> {
         Some(match function {
             "sum" => Self::Sum,
@@ -92,7 +93,7 @@ impl Group {
         let exponent = of_squares.min(2 * of_sum);
         let difference = ((squares * count) << (of_squares - exponent))
             - (sum.pow(2) << (2 * of_sum - exponent));
-        // It is negative while a row has been taken back that is yet to come.
+        // It can be negative while a retraction waits for its insertion.
         rounded((difference, exponent), count as f64 * freedom as f64).max(0.0)
     }
 
@@ -101,7 +102,9 @@ impl Group {
     }
 }
 
-/// Keeps the number of each group's values, their sum and, where it is needed, that of their squares.
+/// Keeps the count, the exact sum and, if needed, the exact sum of squares of each group.
+///
+/// State: the sum, the sum of squares, then the counts of finite, +∞, -∞ and NaN values.
 pub(super) struct Moments {
     statistic: Statistic,
     groups: Pages<Group>,
@@ -109,7 +112,7 @@ pub(super) struct Moments {
 }
 
 impl Moments {
-    /// Starts without groups.
+    /// Creates an instance without groups.
     pub(super) fn new(statistic: Statistic) -> Self {
         Self { statistic, groups: Pages::default(), heap_bytes: 0 }
     }

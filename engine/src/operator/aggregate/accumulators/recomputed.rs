@@ -1,4 +1,4 @@
-//! Aggregates that cannot take a row back are computed anew of the rows that are left.
+//! Aggregates that cannot retract, recomputed from the remaining rows.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -20,11 +20,13 @@ use crate::{Error, Result};
 /// A group with at least this many rows keeps its accumulator, if that is incremental.
 const KEPT_ROWS_MIN: usize = 32;
 
-/// Keeps the arguments of all rows. A group is computed where it is read, which is not for each row
-/// but around a flush, and of its rows in the order of their values: the same rows give the same
-/// result, however they have come.
+/// Stores the arguments of all rows and recomputes a group when it is read, which happens once per
+/// flush rather than per row. Rows are fed in value order, so the result does not depend on arrival
+/// order.
+///
+/// State: a list of argument rows and a list of their counts.
 pub(super) struct Recomputed {
-    /// The call without DISTINCT, whose accumulators would have an order of their own.
+    /// The call without `DISTINCT`, because a distinct accumulator would impose its own order.
     aggregate: Aggregate,
     distinct: bool,
     arguments: Fields,
@@ -37,10 +39,10 @@ pub(super) struct Recomputed {
 }
 
 impl Recomputed {
-    /// Starts without groups.
+    /// Creates an instance without groups.
     ///
     /// # Errors
-    /// `Invalid` where arguments cannot be compared.
+    /// `Invalid` if arguments cannot be compared.
     pub(super) fn new(call: &AggregateCall, input: &SchemaRef) -> Result<Self> {
         let aggregate = Aggregate::new(&AggregateCall { distinct: false, ..call.clone() }, input)?;
         let arguments = fields(aggregate.argument_types(input)?.into_iter());
@@ -58,7 +60,7 @@ impl Recomputed {
         })
     }
 
-    /// Returns how many copies of a row count at most.
+    /// Returns the maximum number of copies of a row that are aggregated.
     fn copies_max(&self) -> i64 {
         if self.distinct { 1 } else { i64::MAX }
     }

@@ -1,4 +1,4 @@
-//! MIN and MAX of rows that may be taken back.
+//! `MIN` and `MAX` over input with retractions.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -11,14 +11,14 @@ use super::{Column, lists, unlist};
 use crate::Result;
 use crate::state::memory::pages::Pages;
 
-/// Entries that a node of a tree has room for, and how many of them are mostly used: nodes are cut
-/// in halves, and values mostly come in some order.
+/// The capacity and typical occupancy of a B-tree node. Nodes split in half, and values often
+/// arrive sorted.
 const NODE_ENTRIES: usize = 11;
 const NODE_ENTRIES_USED: usize = 6;
-/// What a node takes beside its entries, with its part of the nodes above, in bytes.
+/// The overhead of a node, including its share of the inner nodes, in bytes.
 const NODE_BYTES: usize = 40;
 
-/// Keeps all values in order, each with its count.
+/// Keeps all values in order. State: a list of values and a list of their counts.
 pub(super) struct Ordered<V: Values> {
     values: V,
     groups: Pages<BTreeMap<V::Owned, i64>>,
@@ -32,7 +32,7 @@ impl<V: Values> Ordered<V> {
         Self { values, groups: Pages::default(), better, held_bytes: 0 }
     }
 
-    /// Estimates what a tree of so many entries takes, without what they have on the heap.
+    /// Estimates the size of a tree of `entries`, excluding their heap memory.
     fn tree_bytes(entries: usize) -> usize {
         let nodes = match entries {
             0 => 0,
@@ -42,8 +42,8 @@ impl<V: Values> Ordered<V> {
         nodes * (NODE_ENTRIES * (size_of::<V::Owned>() + size_of::<i64>()) + NODE_BYTES)
     }
 
-    /// Adds to the count of a value. Counts may be negative for a while, when a row is taken
-    /// back before it has come. `added` is called with each row and the count that its value had.
+    /// Adds to the counts of values. A count is negative while a retraction waits for its
+    /// insertion. `added` is called with each row and its value's previous count.
     pub(super) fn add(
         &mut self,
         ids: &[u32],
@@ -77,7 +77,7 @@ impl<V: Values> Ordered<V> {
         })
     }
 
-    /// Returns the values of a group in order, each as often as it is there and at most `copies` times.
+    /// Returns the values of a group in order, each repeated by its count, up to `copies` times.
     pub(super) fn all(&self, id: u32, copies: i64) -> Result<ArrayRef> {
         let held = self.groups[id as usize].iter();
         self.values.array(

@@ -1,4 +1,4 @@
-//! An aggregate of the rows that lie within some distances before the last one.
+//! An aggregate over a sliding `ROWS` or `RANGE` frame.
 
 use std::borrow::Borrow;
 use std::collections::VecDeque;
@@ -13,14 +13,17 @@ use crate::graph::RunningFrame;
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
-/// Hands rows on to an aggregate as they enter its frame, and takes them back as they leave it: each costs the same
-/// however long the frame is. Its last argument is each row's position, a number or a time that does not fall.
+/// Inserts rows into an accumulator as they enter the frame and retracts them as they leave, so the
+/// cost per row is independent of the frame's length. The last argument is each row's position: a
+/// non-decreasing row number or time.
+///
+/// State: for each queue a list of values and a list of positions, then the inner state.
 pub(super) struct Framed<V: Values> {
     values: V,
-    /// What several arguments are kept as.
+    /// The struct type in which several arguments are stored.
     arguments: Option<Fields>,
     frame: RunningFrame,
-    /// By [`WAITING`], [`INSIDE`] and, where the frame falls back, [`LEFT`].
+    /// Indexed by [`WAITING`], [`INSIDE`] and, if the frame can move backwards, [`LEFT`].
     queues: Vec<Pages<Queue<V>>>,
     held_bytes: usize,
     inner: Box<dyn Column>,
@@ -28,9 +31,9 @@ pub(super) struct Framed<V: Values> {
 
 /// Rows that have not entered the frame yet.
 const WAITING: usize = 0;
-/// Those that may have to leave it.
+/// Rows inside the frame that may have to leave it.
 const INSIDE: usize = 1;
-/// Those that have left it less than a day ago, and may enter it again.
+/// Rows that left the frame less than a day ago and may enter it again.
 const LEFT: usize = 2;
 
 type Entry<V> = (i64, Option<<V as Values>::Owned>);
@@ -71,8 +74,8 @@ impl<V: Values> Framed<V> {
         })
     }
 
-    /// Moves rows to the queue beside theirs, and tells the aggregate. Those up to a position, which `last` says of each
-    /// group's own, belong to the later queue, and the others to the earlier one.
+    /// Moves rows between adjacent queues and updates the accumulator. Rows up to `last` of the
+    /// group's position belong to the later queue, and the others to the earlier one.
     fn pass(
         &mut self,
         (from, to): (usize, usize),
@@ -113,7 +116,7 @@ impl<V: Values> Framed<V> {
         Ok(())
     }
 
-    /// Forgets the rows to which no end of a frame will fall back.
+    /// Drops the rows that no frame bound can move back to.
     fn forget(
         &mut self,
         queue: usize,

@@ -1,5 +1,7 @@
-//! SUM and AVG. Sums of integers and decimals are held wider than results are: what rows take back
-//! brings back into range was never out of it. Floats that are taken back are [elsewhere](super::moments).
+//! `SUM` and `AVG`.
+//!
+//! Sums of integers and decimals are wider than their results, so an intermediate overflow that a
+//! retraction undoes is not an error. Retractable floats are in [`moments`](super::moments).
 
 use std::sync::Arc;
 
@@ -21,13 +23,13 @@ use crate::state::memory::pages::Pages;
 use crate::wording::aggregate_sql;
 use crate::{Error, Result};
 
-/// Digits that DataFusion wants a decimal sum to have beyond those of what is averaged.
+/// The extra digits that DataFusion requires in the sum for a decimal average.
 const AVERAGE_HEADROOM_DIGITS: u8 = 13;
 
-/// Turns sums, null where there is no value, and the numbers of values into results.
+/// Computes results from the sums (NULL for groups without values) and the counts.
 type Finish<T> = Box<dyn Fn(PrimitiveArray<T>, &[i64]) -> Result<ArrayRef> + Send>;
 
-/// Adds up values `T` in sums `W` and counts them.
+/// Sums values of type `T` in the wider type `W`. State: the sum and the count.
 struct Sum<T, W: ArrowPrimitiveType> {
     sums: Pages<W::Native>,
     counts: Pages<i64>,
@@ -37,7 +39,7 @@ struct Sum<T, W: ArrowPrimitiveType> {
     values: std::marker::PhantomData<fn() -> T>,
 }
 
-/// Makes the column of a call of SUM over a type, if it is one that is added up here.
+/// Creates the accumulator for `SUM`, if `kind` is supported here.
 pub(super) fn sum(call: &AggregateCall, kind: &DataType) -> Option<Box<dyn Column>> {
     fn of<T, W>(call: &AggregateCall, held_in: &DataType) -> Box<dyn Column>
     where
@@ -66,7 +68,7 @@ pub(super) fn sum(call: &AggregateCall, kind: &DataType) -> Option<Box<dyn Colum
     }
 }
 
-/// Makes the column of AVG over a type, if it is one that is added up here.
+/// Creates the accumulator for `AVG`, if `kind` is supported here.
 pub(super) fn average(kind: &DataType, output: &DataType) -> Option<Box<dyn Column>> {
     match (kind, output) {
         (DataType::Float64, DataType::Float64) => {

@@ -1,4 +1,4 @@
-//! Single values as they are held in state.
+//! The representation of argument values in accumulator state.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -17,14 +17,14 @@ use arrow::row::{RowConverter, SortField};
 use crate::batch::size::allocated_bytes;
 use crate::{Error, Result};
 
-/// A kind of values: how they are taken out of columns, held, and put into columns again.
+/// Converts between Arrow columns and the individual values that an accumulator stores.
 pub(super) trait Values: Send + 'static {
-    /// A value that is looked at, ordered as SQL orders.
+    /// A borrowed value, in SQL order.
     type Borrowed: ?Sized + Ord + Hash;
-    /// A value that is held.
+    /// A stored value.
     type Owned: Borrow<Self::Borrowed> + for<'a> From<&'a Self::Borrowed> + Ord + Hash + Send;
 
-    /// Calls `visit` with each row's value, or `None` where an argument is null.
+    /// Calls `visit` with each row's value, or `None` if an argument is null.
     fn each(
         &self,
         args: &[ArrayRef],
@@ -36,7 +36,7 @@ pub(super) trait Values: Send + 'static {
     where
         Self: Sized;
 
-    /// Returns what a value takes beyond its own size, in bytes.
+    /// Returns the heap memory of a value, in bytes.
     fn heap_bytes(value: &Self::Borrowed) -> usize;
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Natives<T> {
 pub(super) struct Native<T: ArrowPrimitiveType>(T::Native);
 
 impl<T> Natives<T> {
-    /// Makes values of a type that has this native type.
+    /// Creates the converter for `kind`, whose native type must be `T`.
     pub(super) fn new(kind: &DataType) -> Self {
         Self { kind: kind.clone(), native: std::marker::PhantomData }
     }
@@ -130,15 +130,15 @@ pub(super) struct RowValues {
     converter: RowConverter,
     /// The argument's type, a struct where there are several.
     kind: DataType,
-    /// Null in the row format.
+    /// The row-format encoding of NULL.
     null: Box<[u8]>,
 }
 
 impl RowValues {
-    /// Makes values of arguments of these types.
+    /// Creates the converter for arguments of the types `kinds`.
     ///
     /// # Errors
-    /// `Invalid` where they cannot be ordered.
+    /// `Invalid` if they cannot be ordered.
     pub(super) fn new(kinds: &[DataType]) -> Result<Self> {
         let kind = match kinds {
             [DataType::Dictionary(_, kind)] => kind.as_ref().clone(),
@@ -171,7 +171,7 @@ impl RowValues {
     }
 }
 
-/// Names several arguments as the fields of one.
+/// Returns the fields of a struct that combines several arguments.
 pub(super) fn fields(kinds: impl Iterator<Item = DataType>) -> Fields {
     kinds.enumerate().map(|(index, kind)| Field::new(format!("c{index}"), kind, true)).collect()
 }

@@ -1,4 +1,4 @@
-//! DISTINCT in windows, which read their groups once.
+//! `DISTINCT` aggregates in windows.
 
 use std::sync::Arc;
 
@@ -13,21 +13,21 @@ use crate::function::aggregate_name;
 use crate::graph::{AggregateCall, ChangelogMode};
 use crate::operator::aggregate::call::Aggregate;
 
-/// A column that is told each group's distinct values. DataFusion has a set for each group, which
-/// takes several times as much where there are many groups.
+/// A `GroupsAccumulator` for `COUNT`, `SUM` and `AVG` with `DISTINCT`. DataFusion's has a set per
+/// group, which takes several times the memory if there are many groups.
 pub(crate) struct WindowDistinct {
     column: Box<dyn Column>,
-    /// The type of a list of values: what travels between the halves of an aggregation.
+    /// The type of the partial state between the two phases: a list of values.
     list: DataType,
     groups: Vec<u32>,
     len: usize,
 }
 
 impl WindowDistinct {
-    /// Makes the accumulator of a call, if it is one with DISTINCT that gains by it.
+    /// Creates the accumulator for a call, if it is a `DISTINCT` call that benefits.
     ///
     /// # Errors
-    /// What is wrong with the call.
+    /// Fails if the call is invalid.
     pub(crate) fn new(
         call: &AggregateCall,
         aggregate: &Arc<Aggregate>,
@@ -120,7 +120,7 @@ impl GroupsAccumulator for WindowDistinct {
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
         let ids = self.ids(emit_to)?;
-        // What follows is how often each value came, and what is counted of them: both follow.
+        // The other columns, the counts and the inner state, can be derived from the values.
         let state = self.column.state(&ids).map_err(external)?;
         Ok(vec![cast(&state[0], &self.list)?])
     }

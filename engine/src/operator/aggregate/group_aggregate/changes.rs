@@ -1,4 +1,4 @@
-//! What a flush emits: the difference between the rows emitted before and the present ones.
+//! Computes what a flush emits: the difference between the previous and the current results.
 
 use std::ops::Range;
 
@@ -8,16 +8,16 @@ use arrow::compute::{SortOptions, interleave, or};
 
 use crate::{Error, Result};
 
-/// The results of groups as they were emitted, of those that have changed since.
+/// The previously emitted results of the groups that have changed since the last flush.
 pub(crate) struct EmittedResults {
     ids: Vec<u32>,
-    /// By aggregate, then in the order in which they were kept.
+    /// For each aggregate, the pieces in the order in which they were added.
     columns: Vec<Vec<ArrayRef>>,
-    /// Where in these columns the results of each group are: which piece, which row.
+    /// The piece and row of each group's results.
     places: Vec<(usize, usize)>,
 }
 
-/// Rows to emit: results of groups, and weights where some are taken back.
+/// Rows to emit: groups, their results, and weights if there are retractions.
 pub(crate) struct Changes {
     pub(crate) ids: Vec<u32>,
     pub(crate) columns: Vec<ArrayRef>,
@@ -25,12 +25,12 @@ pub(crate) struct Changes {
 }
 
 impl EmittedResults {
-    /// Starts without results of that many aggregates.
+    /// Creates an empty set for this number of aggregates.
     pub(crate) fn new(aggregates: usize) -> Self {
         Self { ids: Vec::new(), columns: vec![Vec::new(); aggregates], places: Vec::new() }
     }
 
-    /// Keeps the results of groups.
+    /// Records the emitted results of groups.
     pub(crate) fn push(&mut self, ids: &[u32], columns: Vec<ArrayRef>) {
         let piece = self.columns.first().map_or(0, Vec::len);
         self.places.extend((0..ids.len()).map(|row| (piece, row)));
@@ -40,19 +40,19 @@ impl EmittedResults {
         }
     }
 
-    /// Returns the groups whose results are kept, each once.
+    /// Returns the recorded groups, each once.
     pub(crate) fn ids(&self) -> &[u32] {
         &self.ids
     }
 
-    /// Takes out all that is kept.
+    /// Takes the contents, leaving it empty.
     pub(crate) fn take(&mut self) -> Self {
         let aggregates = self.columns.len();
         std::mem::replace(self, Self::new(aggregates))
     }
 
-    /// Returns how some of what is kept differs from the present: `has_row` tells of each of these
-    /// groups whether it has a row now, and `after` holds the results of those that do.
+    /// Compares a range of the recorded groups with their current results. `has_row` says which of
+    /// them have a result now, and `after` has those results.
     pub(crate) fn changes(
         &self,
         range: Range<usize>,
@@ -64,7 +64,7 @@ impl EmittedResults {
             places.iter().zip(has_row).filter(|(_, has)| **has).map(|(place, _)| *place).collect();
         let changed = self.changed(&kept, after)?;
 
-        // The present results are the piece behind those that are kept.
+        // The current results are the piece after the recorded ones.
         let present = self.columns.first().map_or(0, Vec::len);
         let mut rows = ChangedGroups::default();
         let mut index = 0;
@@ -88,8 +88,7 @@ impl EmittedResults {
         Ok(Changes { ids: rows.ids, columns, weights: Some(rows.weights) })
     }
 
-    /// Tells which of the results at `places` differ from `after`; `None` where there is nothing
-    /// to differ.
+    /// Returns which results at `places` differ from `after`; `None` if there are no aggregates.
     fn changed(
         &self,
         places: &[(usize, usize)],
@@ -109,7 +108,7 @@ impl EmittedResults {
         Ok(changed)
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let columns = self.columns.iter().flatten();
         self.ids.capacity() * size_of::<u32>()

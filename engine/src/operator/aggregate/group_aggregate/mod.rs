@@ -1,4 +1,4 @@
-//! Aggregation per key without end.
+//! `GroupAggregate`: aggregation per key without a window.
 
 use std::sync::Arc;
 
@@ -23,27 +23,32 @@ use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
 const VERSION: u16 = 2;
-/// Columns of the state before the keys: the number of rows, and whether a row was emitted.
+/// State columns before the keys: the row count, and whether a result was emitted.
 const GROUP_COLUMNS: usize = 2;
-/// Groups that may have changed before what has changed is emitted without being asked for.
+/// The operator flushes by itself when more groups than this have changed.
 const DIRTY_MAX: usize = 65_536;
-/// What the groups may hold whose results are read at once, in bytes: these are copied several times.
+/// The state size of the groups whose results are read together. Results are copied several times.
 const READ_BYTES: usize = 4 << 20;
-/// What is copied while so many groups are saved fits the processor's cache, and is the same memory each time.
+/// Groups per snapshot piece. The copies of one piece fit in the CPU cache and reuse the same
+/// memory.
 const PIECE_GROUPS: usize = 16 << 10;
-/// Pieces that a state is written in at most where DISTINCT looks through all that it holds for each.
+/// The maximum number of snapshot pieces, because `DISTINCT` scans its whole table for each.
 const PIECES_MAX: usize = 32;
 
-/// Keeps a row per key up to date: changes are gathered, and a flush takes back the rows that
-/// were emitted before and emits the present ones, nothing where they are equal.
+/// Maintains one result row per key. Changes are buffered; a flush retracts the previous results
+/// and emits the current ones, skipping those that are unchanged.
 ///
-/// Rows may be taken back before they have come, so the number of a group's rows may be negative
-/// for a while; a group has a row while its number of rows is positive. Without keys there is one
-/// group that always has one. Groups unused for longer than the state's time to live are forgotten
-/// without a word, as in Flink: their emitted rows stay, and later retractions of their rows are dropped.
+/// A retraction may arrive before its insertion, so a group's row count can be negative for a
+/// while. A group has a result while its count is positive. Without keys there is one group, which
+/// always has a result. Groups expire silently after the state TTL, as in Flink: their results are
+/// not retracted, and later retractions of their rows are dropped.
 ///
-/// Where only final rows are wanted, all groups count as changed until the input has ended. Where
-/// there is nothing but keys to emit and no row is taken back, a key is emitted with its first row.
+/// With [`Emit::Final`], all groups stay buffered until the end of input. With [`Emit::First`], a
+/// key is emitted with its first row.
+///
+/// State: the keyed delta `groups`, version 2. Columns: the row count, whether a result was
+/// emitted, the keys, the state of each accumulator, and, with retractions and a TTL, the group's
+/// [`Members`].
 pub(crate) struct GroupAggregate {
     keys: Vec<usize>,
     input: ChangelogMode,
@@ -53,16 +58,16 @@ pub(crate) struct GroupAggregate {
     table: KeyedTable,
     aggregates: Vec<Arc<Aggregate>>,
     columns: Vec<Box<dyn Column>>,
-    /// Groups that are saved at a time at most.
+    /// The maximum number of groups per snapshot piece.
     piece_groups_max: usize,
     groups: Groups,
-    /// Where a row may be taken back after it has expired.
+    /// Present if an expired row can be retracted.
     members: Option<Members>,
     before: EmittedResults,
     emit: Emit,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
     emits: bool,
-    /// Whether no rows come any more.
+    /// Whether the input has ended.
     is_over: bool,
     /// Whether this subtask owns the group without a key.
     owns_keyless: bool,
@@ -72,12 +77,11 @@ pub(crate) struct GroupAggregate {
 }
 
 impl GroupAggregate {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where an aggregate cannot take rows back that its input does, or where new keys
-    /// are asked for that more than keys would follow from; `Compute` where a function does not
-    /// take its arguments.
+    /// `Invalid` if an aggregate cannot handle the input's retractions, or if [`Emit::First`] is
+    /// combined with aggregates or retractions; `Compute` if a function rejects its arguments.
     pub(crate) fn new(
         spec: &GroupAggregateSpec,
         node: &OperatorNode,
@@ -137,7 +141,7 @@ impl GroupAggregate {
         self.columns.iter_mut().for_each(|column| column.grow(groups));
     }
 
-    /// Finds the groups of rows with these keys: their ids are in `ids` then.
+    /// Looks up the group of each row into `self.ids`.
     fn find(&mut self, rows: usize, keys: &[ArrayRef], hashes: Option<&[u64]>) -> Result<()> {
         if hashes.is_none() {
             hash_columns(keys, &mut self.hashes)?;
@@ -153,13 +157,13 @@ impl GroupAggregate {
         columns.map(|(column, field)| conform(column.read(ids)?, field)).collect()
     }
 
-    /// Returns of how many groups the results are read at once, as if all were alike.
+    /// Returns how many groups' results are read together, assuming groups of equal size.
     fn groups_at_once(&self) -> usize {
         let bytes: usize = self.columns.iter().map(|column| column.memory_bytes()).sum();
         (READ_BYTES * self.table.id_bound() / bytes.max(1)).clamp(1, TARGET_BATCH_ROWS)
     }
 
-    /// Emits from now on: no rows come any more.
+    /// Handles the end of input, after which results are emitted in every mode.
     fn input_is_over(&mut self) {
         self.emits = true;
         if !std::mem::replace(&mut self.is_over, true) && self.input == ChangelogMode::Retract {
@@ -170,7 +174,7 @@ impl GroupAggregate {
         }
     }
 
-    /// Returns how often each row counts, unless all do once.
+    /// Returns the weight of each row; `None` if all are insertions.
     fn weights(&self, batch: &Batch) -> Result<Option<Vec<i8>>> {
         if let Some(expr) = &self.weights {
             let weights =
@@ -186,7 +190,8 @@ impl GroupAggregate {
         Ok(weights.map(|weights| weights.to_vec()))
     }
 
-    /// Adds the rows just found to the numbers of their groups. What takes back a row that has expired weighs nothing.
+    /// Updates the row counts of the groups in `self.ids`. Retractions of expired rows get the
+    /// weight 0.
     fn count_rows(
         &mut self,
         arguments: &[Arguments],
@@ -253,7 +258,7 @@ impl GroupAggregate {
         Ok(())
     }
 
-    /// Forgets what need not be known any more of groups that were flushed.
+    /// Marks flushed groups as clean, and frees those that are no longer needed.
     fn settle(&mut self, flushed: &[u32]) {
         let mut done = flushed.to_vec();
         done.retain(|id| {
@@ -342,7 +347,7 @@ impl Operator for GroupAggregate {
             return Ok(());
         }
         if self.is_over {
-            // Groups that were emitted for the last time are forgotten.
+            // Groups are freed after their final result.
             return Err(Error::Internal("rows come behind the greatest watermark".to_owned()));
         }
         let mut weights = self.weights(&batch)?;
@@ -373,7 +378,7 @@ impl Operator for GroupAggregate {
             self.input_is_over();
             self.flush(out)?;
         } else if !self.emits {
-            // What is held back until the input has ended must not come behind its watermark.
+            // Results that are buffered until the end of input must not be late.
             return Ok(Watermark::MIN);
         }
         Ok(watermark)
@@ -437,7 +442,7 @@ impl Operator for GroupAggregate {
             return Ok(());
         }
         if self.is_over {
-            // Nothing comes that would change a group, and all were emitted.
+            // All groups were emitted and can no longer change.
             if !self.keys.is_empty() {
                 return self.table.save_nothing(writer);
             }

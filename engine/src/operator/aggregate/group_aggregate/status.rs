@@ -1,13 +1,13 @@
-//! What is known of each group beside its key and its aggregates.
+//! The row count and flush status of each group.
 
 use crate::state::memory::pages::Pages;
 
 /// The status of groups, by id.
 #[derive(Default)]
 pub(crate) struct Groups {
-    /// The number of rows, taken-back ones subtracted.
+    /// Insertions minus retractions.
     pub(crate) rows: Pages<i64>,
-    /// Whether a row was emitted and not taken back.
+    /// Whether a result was emitted and not retracted.
     pub(crate) emitted: Pages<bool>,
     /// Whether it may have changed since the last flush.
     is_dirty: Pages<bool>,
@@ -22,7 +22,8 @@ impl Groups {
         self.is_dirty.grow(groups, || false);
     }
 
-    /// Marks groups as changing; returns those whose emitted rows have to be kept for that.
+    /// Marks groups as dirty. Returns those whose emitted results must be recorded before they
+    /// change.
     pub(crate) fn touch(&mut self, ids: &[u32]) -> Vec<u32> {
         let mut emitted = Vec::new();
         for id in ids {
@@ -38,7 +39,7 @@ impl Groups {
         emitted
     }
 
-    /// Tells whether a group may have changed since the last flush.
+    /// Returns whether a group may have changed since the last flush.
     pub(crate) fn is_dirty(&self, id: u32) -> bool {
         self.is_dirty[id as usize]
     }
@@ -49,7 +50,7 @@ impl Groups {
         self.emitted[id as usize] = emitted;
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes()
             + self.emitted.memory_bytes()

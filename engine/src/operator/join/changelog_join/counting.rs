@@ -1,7 +1,7 @@
 //! Semi, anti and mark joins that count matches instead of forming pairs.
 //!
-//! NOT IN has no key to hash, so pairs would be all rows of one side with all of the other. While a
-//! join counts, the stored number of partners of a left row says only whether it has any.
+//! `NOT IN` has no key to hash, so its pairs would be the cross product. While a join counts, the
+//! stored match count of a left row only says whether it has any match.
 
 use datafusion::physical_expr::PhysicalExprRef;
 
@@ -19,7 +19,7 @@ const RIGHT: usize = 1;
 /// A join on keys alone forms pairs, which is faster, while it has at most this many for each row.
 const PAIRS_PER_ROW_MAX: usize = 16;
 
-/// The index of a join that can count, and whether it does.
+/// The index of a join that can count matches, and whether it has started to.
 pub(super) struct Counting {
     pub(super) counts: MatchCounts,
     /// How many more pairs may be formed before counting begins; `None` once it has begun.
@@ -33,8 +33,8 @@ impl Counting {
         filter: Option<&PhysicalExprRef>,
         right: &Kept,
     ) -> Option<Self> {
-        // A restored join on keys alone forms pairs again. To retract those it needs exact numbers
-        // of partners, which counting does not keep.
+        // A restored join on keys alone forms pairs again. Retracting those needs exact match
+        // counts, which counting does not maintain.
         if filter.is_none() && right.retracts() {
             return None;
         }
@@ -46,7 +46,7 @@ impl Counting {
         self.pairs_left.is_none()
     }
 
-    /// Notes that a batch of `rows` rows has been joined by forming `pairs` pairs.
+    /// Records that a batch of `rows` rows has been joined by forming `pairs` pairs.
     pub(super) fn note_pairs(&mut self, rows: usize, pairs: usize) {
         let left = self.pairs_left.map(|left| left.saturating_add(PAIRS_PER_ROW_MAX * rows));
         self.pairs_left = left.and_then(|left| left.checked_sub(pairs));
@@ -84,8 +84,8 @@ impl ChangelogJoin {
         Ok(())
     }
 
-    /// Joins rows by counting. Left rows get their `found`. For right rows, it returns the left rows
-    /// to [review](Self::review).
+    /// Joins rows by counting. Left rows get their `found`. For right rows, it returns the left
+    /// rows to [review](Self::review).
     pub(super) fn count_matches(
         &mut self,
         side: usize,
@@ -103,7 +103,7 @@ impl ChangelogJoin {
         Ok(Vec::new())
     }
 
-    /// Emits the changes of those stored left rows that have got their first match or lost their last.
+    /// Emits the changes for stored left rows that gained their first match or lost their last.
     pub(super) fn review(&mut self, numbers: &[u32], out: &mut Output) -> Result<()> {
         let Some(Counting { counts, .. }) = &mut self.counting else { return Ok(()) };
         let left = &mut self.sides[LEFT];

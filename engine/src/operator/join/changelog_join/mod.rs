@@ -1,4 +1,4 @@
-//! Streams joined without a bound on time.
+//! `ChangelogJoin`: streams joined without a time bound.
 
 mod counting;
 mod transitions;
@@ -27,16 +27,18 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Joins each row with those of the other side that are there, and emits what changes.
+/// Joins each row with the stored rows of the other side, and emits the changes to the result.
 ///
-/// What has come out is at all times the join of the rows that are there. A row that is taken back
-/// before it has come waits for that and changes nothing. Where rows come out because they have no
-/// partner, the number of partners is kept with each; batches change it by what they come to, so that
-/// a partner that is replaced at once is not missed in between.
+/// The output is always the join of the current rows. A retraction that arrives before its
+/// insertion waits for it and emits nothing. Tracked sides store a match count per row. A batch
+/// changes it by its net effect, so replacing a match does not emit an unmatched row in between.
 ///
-/// Rows are kept for ever, unless state has a time to live: then they are forgotten without a word,
-/// and what was emitted of them stays. Once a side has ended, rows of the other one that are never
-/// taken back need not be kept.
+/// Rows are stored forever unless there is a state TTL. They then expire silently, and their output
+/// is not retracted. Once a side has ended, append-only rows of the other are not stored.
+///
+/// State: the keyed deltas `left` and `right`, version 1. Columns: those of the input, the
+/// multiplicity if the side has retractions, and the match count if it is tracked. Also the
+/// [`Backlog`] and, with a horizon, [`Passed`](crate::state::table::watermarks::Passed).
 pub(crate) struct ChangelogJoin {
     shape: JoinShape,
     keys: [Vec<usize>; 2],
@@ -48,7 +50,7 @@ pub(crate) struct ChangelogJoin {
     repeats: Repeats,
     counting: Option<Counting>,
     backlog: Backlog,
-    /// Whether the input is ending, so that nothing may be put off.
+    /// Whether the input is ending, so that no work may be deferred.
     is_ending: bool,
     /// The latest processing time.
     now: TimestampMs,
@@ -59,9 +61,9 @@ pub(crate) struct ChangelogJoin {
 struct Probing {
     side: usize,
     arrived: Arrived,
-    /// What comes out of its rows that a null keeps from having partners.
+    /// The output for its rows with NULL keys, which cannot match.
     alone: Option<Batch>,
-    /// How many partners each row has found, where that counts.
+    /// The number of matches of each row, if the side is tracked.
     found: Vec<u32>,
     rest: Rest,
 }
@@ -75,11 +77,11 @@ enum Rest {
 }
 
 impl ChangelogJoin {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the join type is not supported, or rows are taken back that cannot be
-    /// compared.
+    /// `Invalid` if the join type is not supported, or an input with retractions has rows that
+    /// cannot be compared.
     pub(crate) fn new(
         spec: &ChangelogJoinSpec,
         node: &OperatorNode,
@@ -137,7 +139,8 @@ impl ChangelogJoin {
         Ok(Some((side, batch, hashes)))
     }
 
-    /// Begins to join these. What is taken back comes out first, so that whoever goes by a key sees the new row last.
+    /// Starts joining the oldest rows of the backlog. Retractions are emitted first, so that an
+    /// upsert consumer sees the new row last.
     fn begin(&mut self, out: &mut Output) -> Result<()> {
         let Some((side, batch, hashes)) = self.next_rows()? else { return Ok(()) };
         let (arrived, alone) = self.admit(side, batch, hashes, out)?;
@@ -157,7 +160,7 @@ impl ChangelogJoin {
         Ok(())
     }
 
-    /// Emits what comes of about a batch of candidates, or keeps the rows where there are no more.
+    /// Emits the output for about one batch of candidates, or stores the rows if none are left.
     fn probe(&mut self, mut probing: Probing, out: &mut Output) -> Result<()> {
         let (side, hashes) = (probing.side, &probing.arrived.hashes);
         match &mut probing.rest {
@@ -189,13 +192,13 @@ impl ChangelogJoin {
         self.keep(side, arrived, found)
     }
 
-    /// Tells whether all rows of a side are joined.
+    /// Returns whether a side has ended and all its rows are joined.
     fn is_over(&self, side: usize) -> bool {
         self.has_ended[side] && self.backlog.of_side(side).next().is_none()
     }
 
-    /// Divides a batch into rows that may have partners and those that a null keeps from it, as they
-    /// come out; of these, it emits the retractions that need not wait.
+    /// Splits a batch into rows that can match and the output for rows with NULL keys. Retractions
+    /// in that output are emitted at once, unless they must follow an insertion.
     fn admit(
         &mut self,
         side: usize,
@@ -233,7 +236,7 @@ impl ChangelogJoin {
         Ok((Arrived { rows, hashes, weights, ids: Vec::new() }, alone))
     }
 
-    /// Emits those of the probing rows that come out alone.
+    /// Emits the probing rows of this `weight` that appear alone.
     fn emit_alone(
         &self,
         side: usize,
@@ -261,7 +264,7 @@ impl ChangelogJoin {
         Ok(())
     }
 
-    /// Emits what comes of candidates.
+    /// Verifies candidate pairs and emits the resulting changes.
     fn settle(
         &mut self,
         side: usize,
@@ -313,17 +316,17 @@ impl ChangelogJoin {
         self.emit_turned(other, &turned, 1, out)
     }
 
-    /// Tells whether rows of a side may find partners yet, or be taken back.
+    /// Returns whether rows of a side must be stored, because they can still match or be retracted.
     fn keeps(&self, side: usize) -> bool {
         self.sides[side].retracts() || !self.is_over(1 - side)
     }
 
-    /// Keeps the rows that are still needed.
+    /// Stores the rows that are still needed.
     fn keep(&mut self, side: usize, mut arrived: Arrived, mut found: Vec<u32>) -> Result<()> {
         if !self.keeps(side) {
             return Ok(());
         }
-        // One partner that stays is enough.
+        // Without retractions, one match is final.
         let is_settled = matches!(self.shape.roles[side], Role::Semi | Role::Anti | Role::Mark)
             && !self.sides.iter().any(Kept::retracts);
         if is_settled && found.iter().any(|found| *found > 0) {
@@ -335,7 +338,7 @@ impl ChangelogJoin {
         self.index_kept(side, &arrived)
     }
 
-    /// Visits the rows of both sides, with what their state goes by.
+    /// Visits the stored rows of both sides, with their layout.
     fn each_side(
         &mut self,
         mut visit: impl FnMut(&mut Kept, &mut Backlog, Side<'_>) -> Result<()>,
@@ -366,7 +369,7 @@ impl Operator for ChangelogJoin {
         self.resume(out)
     }
 
-    /// A row may meet one of any age.
+    /// A row can match one of any age, so only the final watermark is forwarded.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         if let Some(expiry) = self.expiry.as_mut().filter(|_| self.backlog.batches.is_empty()) {
             expiry.advance(watermark, &mut self.sides)?;

@@ -295,8 +295,9 @@ fn deal_out(tests: &mut [Harness], port: usize, batch: &Batch, keyless: bool) {
     }
 }
 
-/// Joins a case, in one subtask and after a restore in three; returns the rows that stand at the end.
-/// At no time is there less than none of a row, but for those that a null keeps from being joined.
+/// Joins a case, in one subtask and after a restore in three; returns the rows that stand at the
+/// end. At no time is there less than none of a row, but for those that a null keeps from being
+/// joined.
 fn run(spec: ChangelogJoinSpec, case: &compare::Case, seed: u64) -> Vec<String> {
     let (join_type, inputs, keyless) = (spec.join_type, spec.inputs, spec.on.is_empty());
     let mut tests = vec![compare::harness(OperatorSpec::ChangelogJoin(spec), join_type)];

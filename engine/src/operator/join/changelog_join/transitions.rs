@@ -1,4 +1,4 @@
-//! Stored rows that get their first partner or lose their last.
+//! Stored rows that gain their first match or lose their last.
 
 use super::ChangelogJoin;
 use crate::Result;
@@ -8,16 +8,16 @@ use crate::operator::join::probe::weights::weighted;
 use crate::operator::join::store::side::Arrived;
 use crate::state::memory::pages::Pages;
 
-/// The numbers of rows that have turned from being alone to having partners, and back.
+/// The numbers of the stored rows that changed between matched and unmatched.
 #[derive(Default)]
 pub(super) struct Turned {
-    /// They have got their first partner.
+    /// Rows that gained their first match.
     pub(super) first: Vec<u32>,
-    /// They have lost their last one.
+    /// Rows that lost their last match.
     pub(super) last: Vec<u32>,
 }
 
-/// Counts the partners that stored rows get and lose.
+/// Updates the match counts of stored rows, and returns the transitions.
 pub(super) fn count_partners(
     arrived: &Arrived,
     pairs: &Pairs,
@@ -27,7 +27,7 @@ pub(super) fn count_partners(
     for (probe, number) in pairs.probe.iter().zip(&pairs.stored) {
         let count = &mut partners[*number as usize];
         let had_any = *count > 0;
-        // Those that were forgotten may have been counted no more.
+        // Saturates because an expired row may not have been counted.
         let has_come = arrived.weight(*probe as usize) > 0;
         *count = if has_come { *count + 1 } else { count.saturating_sub(1) };
         if had_any != (*count > 0) {
@@ -35,14 +35,15 @@ pub(super) fn count_partners(
         }
     }
     turns.sort_unstable();
-    // A row that has turned an even number of times is as it was.
+    // An even number of transitions cancels out.
     let turned = turns.chunk_by(u32::eq).filter(|same| same.len() % 2 == 1).map(|same| same[0]);
     let (first, last) = turned.partition(|number| partners[*number as usize] > 0);
     Turned { first, last }
 }
 
 impl ChangelogJoin {
-    /// With a `weight` of -1, retracts turned rows of a side as they were. With 1, emits them as they are.
+    /// With a `weight` of -1, retracts the previous output of the rows. With 1, emits their new
+    /// output.
     pub(super) fn emit_turned(
         &mut self,
         side: usize,

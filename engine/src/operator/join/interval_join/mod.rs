@@ -1,4 +1,4 @@
-//! Append-only streams joined where their event times lie within an interval.
+//! `IntervalJoin`: append-only streams joined within an interval of event time.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -27,25 +27,25 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Into how many slices a side's rows are cut that may still find partners.
+/// The number of slices that the interval is divided into.
 const SLICES: i64 = 4;
-/// Slices are no shorter than this, so that a short interval does not make tables of few rows.
+/// The minimum slice length, so that a short interval does not create many tiny tables.
 const SLICE_MS_MIN: i64 = 1000;
 
-/// Joins each row with the rows of the other side that came before it.
+/// Joins each row with the earlier-arrived rows of the other side.
 ///
-/// Each side keeps its rows in slices of event time, every one a table with an index of its own:
-/// a row that arrives probes the slices that its interval reaches, and a slice is dropped whole
-/// when the watermark says that no row to come reaches it. Rows at or below the watermark are
-/// late: dropped and counted.
+/// Each side stores its rows in slices of event time, each a table with its own index. A new row
+/// probes the slices that its interval overlaps, and a slice is dropped whole once the watermark
+/// rules out further matches. Rows at or below the watermark are late: dropped and counted.
+///
+/// State: the keyed tables `left` and `right` (see [`SideWriter`]), the [`Backlog`] and [`Passed`].
 #[derive(Debug)]
 pub(crate) struct IntervalJoin {
     shape: JoinShape,
     keys: [Vec<usize>; 2],
     times: [TimeColumn; 2],
     unit: SharedUnit,
-    /// For each side, where the times of a row's partners lie, relative to the row's own; nowhere
-    /// where the first is behind the last.
+    /// For each side, the times that a row can match, relative to its own. The range may be empty.
     reach: [(i64, i64); 2],
     slice: i64,
     sides: [BTreeMap<i64, SliceRows>; 2],
@@ -54,7 +54,7 @@ pub(crate) struct IntervalJoin {
     writers: [SideWriter; 2],
     probing: Option<Probing>,
     backlog: Backlog,
-    /// The watermark that has come behind the backlog, and waits for it.
+    /// A watermark that arrived after the backlog and waits for it.
     held: Option<Watermark>,
     key_groups: u16,
 }
@@ -64,11 +64,11 @@ pub(crate) struct IntervalJoin {
 struct Probing {
     side: usize,
     arrived: Arrived,
-    /// The slices of the other side that it has yet to meet.
+    /// The slices of the other side that it has yet to probe.
     reached: Vec<i64>,
-    /// How far it has met the last of these.
+    /// The position in the last of these.
     cursor: Cursor,
-    /// Which rows have found a partner, where that counts.
+    /// Which rows have matched, if the side is tracked.
     found: Vec<bool>,
 }
 
@@ -78,7 +78,7 @@ struct SliceRows {
     table: Table,
     /// The time of each row.
     times: Vec<i64>,
-    /// Whether each row has found a partner; empty where that does not count.
+    /// Whether each row has matched; empty if the side is not tracked.
     marks: Vec<bool>,
     /// The same at the last snapshot.
     saved_marks: Vec<bool>,
@@ -86,7 +86,7 @@ struct SliceRows {
     last: Option<i64>,
 }
 
-/// Rows that arrive, with what is computed of them once.
+/// An input batch with its key hashes and times.
 #[derive(Debug)]
 struct Arrived {
     rows: RecordBatch,
@@ -95,10 +95,10 @@ struct Arrived {
 }
 
 impl IntervalJoin {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the join type is not supported or a time is no timestamp.
+    /// `Invalid` if the join type is not supported or a time column is not a timestamp.
     pub(crate) fn new(
         spec: &IntervalJoinSpec,
         node: &OperatorNode,
@@ -141,7 +141,7 @@ impl IntervalJoin {
         self.unit.of_ms(self.passed.for_all())
     }
 
-    /// Takes out late rows, and those that have no partner because of a null.
+    /// Removes late rows, and rows that cannot match because of a NULL.
     fn admit(&mut self, side: usize, rows: &RecordBatch, out: &mut Output) -> Result<Arrived> {
         let (mut rows, late) = self.without_late(side, rows)?;
         self.late_rows += late;
@@ -174,7 +174,7 @@ impl IntervalJoin {
         let (from, to) = self.reach[side];
         let span = times.iter().min().zip(times.iter().max()).filter(|_| from <= to);
         let Some((first, last)) = span else {
-            // An empty range that BTreeMap accepts does not exist: one that nothing lies in.
+            // `BTreeMap` rejects inverted ranges, so this is a range that contains no slice.
             return i64::MIN..=i64::MIN;
         };
         let slice_of = |time: i64| time.div_euclid(self.slice);
@@ -207,7 +207,8 @@ impl IntervalJoin {
         Ok(())
     }
 
-    /// Lets the watermark that has come pass, unless rows from before it wait; returns that of the output.
+    /// Applies the pending watermark unless the backlog has earlier rows. Returns the output
+    /// watermark.
     fn pass(&mut self, out: &mut Output) -> Result<Option<Watermark>> {
         let Some(watermark) = self.held.take_if(|_| self.backlog.batches.is_empty()) else {
             return Ok(None);
@@ -217,7 +218,7 @@ impl IntervalJoin {
         Ok(Some(Watermark(watermark.0.saturating_sub(self.unit.to_ms(self.delay())))))
     }
 
-    /// Joins rows with some more of what the other side holds; tells whether there was any.
+    /// Joins the next candidates, and returns whether there were any.
     fn probe(&mut self, probing: &mut Probing, out: &mut Output) -> Result<bool> {
         let Probing { side, arrived: Arrived { rows, hashes, times }, reached, cursor, found } =
             probing;
@@ -247,7 +248,7 @@ impl IntervalJoin {
         Ok(false)
     }
 
-    /// Keeps the rows for which partners may still come, and settles the others.
+    /// Stores the rows that can still match, and emits any final output for the others.
     fn keep(
         &mut self,
         side: usize,
@@ -297,7 +298,7 @@ impl IntervalJoin {
         Ok(())
     }
 
-    /// Drops the slices of a side that no row to come reaches.
+    /// Drops the slices of a side that no future row can match.
     fn expire(&mut self, side: usize, out: &mut Output) -> Result<()> {
         let (now, (_, to)) = (self.now(), self.reach[side]);
         while let Some(slice) = self.sides[side].first_entry() {
@@ -310,8 +311,8 @@ impl IntervalJoin {
         Ok(())
     }
 
-    /// Returns how far the times of rows to come out may lie behind the watermark: a row to come
-    /// may meet one as old as the interval, and one without a partner leaves with its slice.
+    /// Returns how far output times can lag behind the watermark. A future row can match one as old
+    /// as the interval, and an unmatched row is emitted only with its slice.
     fn delay(&self) -> i64 {
         let reached_back = self.reach.iter().map(|(from, _)| from.saturating_neg()).max();
         let waits = self.shape.roles.iter().any(|role| role.emits_unmatched());
@@ -326,7 +327,7 @@ impl IntervalJoin {
     }
 }
 
-/// Tells whether a row needs no further partner once it has found one.
+/// Returns whether a row needs no further match after its first.
 fn found_counts_once(role: Role) -> bool {
     matches!(role, Role::Semi | Role::Anti)
 }
@@ -345,7 +346,8 @@ impl Arrived {
 }
 
 impl SliceRows {
-    /// Returns the rows and their marks. All are written anew where a saved one has found its first partner.
+    /// Returns the rows and their marks. The whole slice is rewritten if a saved row has gained its
+    /// first match.
     fn for_snapshot(&mut self) -> (&mut Table, &[bool]) {
         if !self.marks.starts_with(&self.saved_marks) {
             self.table.saved = Saved::Nothing;

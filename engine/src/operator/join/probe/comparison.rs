@@ -60,13 +60,13 @@ impl Comparison {
         (comparison.fields.len() <= OPERANDS_MAX).then_some(comparison)
     }
 
-    /// Tells whether rows with these NULLs match if their other operands are equal.
+    /// Returns whether rows with these NULLs match if their other operands are equal.
     pub(crate) fn can_match(&self, nulls: NullMask) -> bool {
         nulls != 0 || !self.needs_null
     }
 }
 
-/// Tells whether values of a type are equal exactly if GROUP BY puts them into one group.
+/// Returns whether values of a type are equal exactly if GROUP BY puts them into one group.
 pub(crate) fn is_plain(data_type: &DataType) -> bool {
     !data_type.is_nested() && !matches!(data_type, DataType::Null | DataType::Dictionary(..))
 }

@@ -1,20 +1,22 @@
-//! How far a batch has been joined.
+//! The position within a batch that is being joined.
 
 use super::pairs::Pairs;
 use crate::batch::TARGET_BATCH_ROWS;
 
-/// Goes through the rows of a batch and gives their candidates in pieces of about a batch, however many one row has.
+/// Iterates over the candidate pairs of a batch in pieces of about one batch, however many a single
+/// row has.
 #[derive(Debug, Default)]
 pub(crate) struct Cursor {
     /// The next row whose candidates are looked for.
     row: usize,
-    /// Candidates of the rows before it, and how many of them were given.
+    /// Candidates of the earlier rows, and how many of them were returned.
     found: Pairs,
     given: usize,
 }
 
 impl Cursor {
-    /// Returns the next candidates of so many rows, unless there are no more. `find` adds those of one row.
+    /// Returns the next candidates for a batch of `rows` rows, if any. `find` adds those of one
+    /// row.
     pub(crate) fn next(
         &mut self,
         rows: usize,

@@ -1,4 +1,4 @@
-//! The keys and times of the rows of a join.
+//! Compares join keys and reads event times.
 
 use arrow::array::make_comparator;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
@@ -11,7 +11,7 @@ use crate::state::memory::group_table::normalise;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Returns which rows have no null among these columns; `None` where none has.
+/// Returns which rows have no NULL in `columns`; `None` if no row has one.
 pub(crate) fn without_nulls(
     rows: &RecordBatch,
     columns: impl IntoIterator<Item = usize>,
@@ -48,7 +48,7 @@ pub(crate) fn equal(left: &ArrayRef, right: &ArrayRef) -> Result<BooleanArray> {
     cmp::eq(&left, &right).map_err(failed)
 }
 
-/// Gives both columns one type, and floats that are equal the same bits: both zeros, and all NaNs.
+/// Casts both columns to one type, and normalises zeros and NaNs.
 fn alike(left: &ArrayRef, right: &ArrayRef) -> Result<(ArrayRef, ArrayRef)> {
     let right = if left.data_type() == right.data_type() {
         right.clone()
@@ -59,7 +59,7 @@ fn alike(left: &ArrayRef, right: &ArrayRef) -> Result<(ArrayRef, ArrayRef)> {
     Ok((normalise(left), normalise(&right)))
 }
 
-/// Compares two columns of keys row by row, of which nulls are equal.
+/// Compares two key columns row by row, treating NULLs as equal.
 pub(crate) fn not_distinct(left: &ArrayRef, right: &ArrayRef) -> Result<BooleanArray> {
     if left.data_type().is_nested() {
         return equal(left, right);
@@ -69,8 +69,8 @@ pub(crate) fn not_distinct(left: &ArrayRef, right: &ArrayRef) -> Result<BooleanA
         .map_err(|error| Error::compute("compare the keys of a join", error))
 }
 
-/// Takes out the rows that are late by their number and time; returns the others and the number
-/// taken out. A null time is never late.
+/// Removes the rows for which `is_late(row, time)` holds. Returns the others and the number
+/// removed. A NULL time is never late.
 pub(crate) fn without_late(
     rows: &RecordBatch,
     time: TimeColumn,
@@ -97,7 +97,7 @@ pub(crate) fn without_late(
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TimeColumn {
     column: usize,
-    /// How many of the shared unit make one of the column's own.
+    /// The number of shared units in one unit of the column.
     factor: i64,
 }
 
@@ -119,10 +119,10 @@ impl SharedUnit {
     }
 }
 
-/// Finds the unit in which the times of both sides are whole numbers.
+/// Finds the unit in which the times of both sides are integers.
 ///
 /// # Errors
-/// `Invalid` where a column is not a timestamp.
+/// `Invalid` if a column is not a timestamp.
 pub(crate) fn time_columns(
     left: (&DataType, usize),
     right: (&DataType, usize),
@@ -153,7 +153,7 @@ impl TimeColumn {
         self.column
     }
 
-    /// Returns the time of each row; those of null times mean nothing.
+    /// Returns the time of each row; the value is arbitrary for NULL.
     pub(crate) fn values(self, rows: &RecordBatch) -> Result<ScalarBuffer<i64>> {
         let values = cast(rows.column(self.column), &DataType::Int64)
             .map_err(|error| Error::compute("read the times of a join", error))?;

@@ -1,4 +1,4 @@
-//! Whether left rows have a match, found without forming pairs.
+//! Finds out whether left rows have a match without forming pairs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,8 +87,8 @@ impl Case {
 }
 
 impl MatchCounts {
-    /// Makes the index of a join on `keys` and on `filter`, which is over the left columns followed
-    /// by the right columns. Returns `None` if that is not a [`Comparison`].
+    /// Creates the index of a join on `keys` and on `filter`, which is over the left columns
+    /// followed by the right columns. Returns `None` if that is not a [`Comparison`].
     pub(crate) fn new(
         schemas: &[SchemaRef; 2],
         keys: [Vec<PhysicalExprRef>; 2],
@@ -112,7 +112,7 @@ impl MatchCounts {
         (self.masks, self.cases) = Default::default();
     }
 
-    /// Notes which operands are NULL in these rows. Returns true if a mask is new: all rows are
+    /// Records which operands are NULL in these rows. Returns true if a mask is new: all rows are
     /// forgotten then, and the caller has to add them again.
     pub(crate) fn learn(&mut self, side: usize, rows: &RecordBatch) -> Result<bool> {
         let known = self.masks[side].len();
@@ -175,7 +175,7 @@ impl MatchCounts {
         Ok(())
     }
 
-    /// Tells for each left row whether it has a match.
+    /// Returns for each left row whether it has a match.
     pub(crate) fn matched(&mut self, rows: &RecordBatch) -> Result<Vec<bool>> {
         let mut matched = vec![false; rows.num_rows()];
         self.each_case(LEFT, rows, |case, rows, classes| {
@@ -201,7 +201,7 @@ impl MatchCounts {
         self.matched(rows)
     }
 
-    /// Lists left rows under their numbers if they are `stored`, and removes them otherwise.
+    /// Registers left rows under their numbers if `is_stored`, and removes them otherwise.
     pub(crate) fn set_left(
         &mut self,
         rows: &RecordBatch,
@@ -241,7 +241,7 @@ impl MatchCounts {
                 crossed.extend((had_any != (*count > 0)).then_some(*class));
             }
             crossed.sort_unstable();
-            // A class that crossed zero an even number of times is as it was.
+            // An even number of zero crossings cancels out.
             for same in crossed.chunk_by(u32::eq).filter(|same| same.len() % 2 == 1) {
                 affected.extend(case.left_of(same[0]));
             }
@@ -253,7 +253,7 @@ impl MatchCounts {
         Ok(affected)
     }
 
-    /// Returns an estimate of the bytes that it holds. The nodes of a tree are at least half full.
+    /// Returns an estimate of the memory in use, assuming half-full tree nodes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let of_case = |case: &Case| {
             case.classes.memory_bytes()

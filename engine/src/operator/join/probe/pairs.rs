@@ -1,4 +1,4 @@
-//! Pairs of a probing row and a row in a table, and the columns of either.
+//! Candidate pairs of a probing row and a stored row, and gathering their columns.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use crate::{Error, Result};
 /// The number of a row in the table that is probed.
 pub(crate) type Stored = u32;
 
-/// Pairs of a row of the probing batch and one in a table.
+/// Pairs of a row of the probing batch and a stored row.
 #[derive(Debug, Default)]
 pub(crate) struct Pairs {
     pub(crate) probe: Vec<u32>,
@@ -31,12 +31,12 @@ impl Pairs {
         self.probe.len()
     }
 
-    /// Tells whether there are none.
+    /// Returns whether there are none.
     pub(crate) fn is_empty(&self) -> bool {
         self.probe.is_empty()
     }
 
-    /// Copies some.
+    /// Copies a range of the pairs.
     pub(crate) fn slice(&self, range: Range<usize>) -> Self {
         let (probe, stored) = (&self.probe[range.clone()], &self.stored[range]);
         Self { probe: probe.to_vec(), stored: stored.to_vec() }
@@ -60,7 +60,7 @@ impl Pairs {
     }
 }
 
-/// Rows picked out of one batch or several, from which columns are gathered.
+/// A selection of rows from one or several batches, from which columns are gathered.
 #[derive(Debug)]
 pub(crate) struct Picked<'a> {
     batches: Vec<&'a RecordBatch>,
@@ -90,7 +90,8 @@ impl<'a> Picked<'a> {
         Self { batches: vec![batch], rows }
     }
 
-    /// Picks rows of a table. Gathering costs something for each batch, so those without any are left out.
+    /// Selects rows of a table. Gathering has a cost per batch, so batches without selected rows
+    /// are omitted.
     pub(crate) fn of_table(table: &'a Table, stored: &[Stored]) -> Self {
         let (mut batches, mut picked) = (Vec::new(), vec![None; table.batches().len()]);
         let (mut last, mut numbers) = (0, 0..0);

@@ -1,4 +1,4 @@
-//! Output rows that have many copies.
+//! Expands output rows by their multiplicity.
 
 use std::collections::VecDeque;
 
@@ -8,8 +8,8 @@ use crate::Result;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::operator::Output;
 
-/// A queue of rows to emit, each with its number of copies. A join keeps equal rows once, so one
-/// batch of matches can stand for any number of output rows.
+/// A queue of rows to emit, each with its multiplicity. A join stores equal rows once, so one batch
+/// of matches can stand for any number of output rows.
 #[derive(Default)]
 pub(crate) struct Repeats {
     queue: VecDeque<Repeated>,

@@ -1,4 +1,4 @@
-//! Which pairs join, and what their output looks like.
+//! Verifies candidate pairs and builds the output for each join type.
 
 use std::sync::Arc;
 
@@ -20,33 +20,33 @@ use crate::operator::join::store::table::Table;
 use crate::work;
 use crate::{Error, Result};
 
-/// What becomes of the rows of one side.
+/// How the rows of one side appear in the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// They appear in pairs only.
+    /// Only in pairs.
     Inner,
-    /// Those without a partner appear with nulls for the other side.
+    /// In pairs, or padded with NULL if unmatched.
     Outer,
-    /// Those with a partner appear, once and alone.
+    /// Once, alone, if matched.
     Semi,
-    /// Those without a partner appear alone.
+    /// Once, alone, if unmatched.
     Anti,
-    /// All appear, once and alone, with a last column that tells whether they have a partner.
+    /// Once, alone, with a last column that says whether the row matched.
     Mark,
 }
 
 impl Role {
-    /// Tells whether it counts whether a row has found a partner.
+    /// Returns whether the join must know which rows have matched.
     pub(crate) fn is_tracked(self) -> bool {
         self != Self::Inner
     }
 
-    /// Tells whether rows appear because they have found no partner.
+    /// Returns whether unmatched rows are emitted.
     pub(crate) fn emits_unmatched(self) -> bool {
         matches!(self, Self::Outer | Self::Anti | Self::Mark)
     }
 
-    /// Tells whether a row appears alone, given whether it has a partner.
+    /// Returns whether a row is emitted alone, given whether it has a match.
     pub(crate) fn is_alone(self, has_partner: bool) -> bool {
         match self {
             Self::Inner => false,
@@ -57,14 +57,14 @@ impl Role {
     }
 }
 
-/// Says of two sides' rows which join, and what comes out.
+/// The type, predicate and output schema of a join.
 #[derive(Debug)]
 pub(crate) struct JoinShape {
-    /// What becomes of the left and right rows.
+    /// The roles of the left and right sides.
     pub(crate) roles: [Role; 2],
     /// The columns of each side.
     pub(crate) schemas: [SchemaRef; 2],
-    /// The columns of each side that must be equal.
+    /// The equi-join key columns of each side.
     keys: [Vec<usize>; 2],
     equal_nulls: bool,
     filter: Option<PairFilter>,
@@ -72,11 +72,10 @@ pub(crate) struct JoinShape {
 }
 
 impl JoinShape {
-    /// Makes the shape of an operator's join.
+    /// Creates the shape for a join node.
     ///
     /// # Errors
-    /// `Invalid` for a join type that is not supported, `Internal` where the node does not have
-    /// two inputs.
+    /// `Invalid` for an unsupported join type; `Internal` if the node does not have two inputs.
     pub(crate) fn new(
         node: &OperatorNode,
         join_type: JoinType,
@@ -103,18 +102,18 @@ impl JoinShape {
         })
     }
 
-    /// Tells whether nulls are equal where keys are compared.
+    /// Sets whether NULL keys match each other.
     pub(crate) fn with_equal_nulls(self, equal_nulls: bool) -> Self {
         Self { equal_nulls, ..self }
     }
 
-    /// Tells whether pairs come out.
+    /// Returns whether the output contains pairs.
     pub(crate) fn emits_pairs(&self) -> bool {
         !self.roles.iter().any(|role| matches!(role, Role::Semi | Role::Anti | Role::Mark))
     }
 
-    /// Returns an index that does the join without pairs, if it emits left rows only and its `filter`
-    /// allows that.
+    /// Returns an index that does the join without pairs, if it emits left rows only and its
+    /// `filter` allows that.
     pub(crate) fn match_counts(
         &self,
         filter: Option<&Arc<dyn PhysicalExpr>>,
@@ -131,7 +130,8 @@ impl JoinShape {
         MatchCounts::new(&self.schemas, keys, self.equal_nulls, filter)
     }
 
-    /// Keeps the candidates that join. `rows` are of side `side`, the table of the other.
+    /// Keeps the candidate pairs that satisfy the join predicate. `rows` belong to `side`, and
+    /// `table` to the other side.
     pub(crate) fn verify(
         &self,
         side: usize,
@@ -157,7 +157,7 @@ impl JoinShape {
         Ok(())
     }
 
-    /// Puts pairs together: the left columns, then the right ones.
+    /// Builds output rows from pairs: the left columns, then the right ones.
     pub(crate) fn assemble(
         &self,
         side: usize,
@@ -177,8 +177,8 @@ impl JoinShape {
         self.output_rows(columns, pairs.len())
     }
 
-    /// Makes output of rows of one side that come out alone: with nulls for the other side in an
-    /// outer join, as they are in a semi or anti join.
+    /// Builds the output for rows that appear alone: padded with NULL in an outer join, and
+    /// unchanged in a semi or anti join.
     pub(crate) fn alone(&self, side: usize, rows: &RecordBatch) -> Result<RecordBatch> {
         let count = rows.num_rows();
         let mut columns = rows.columns().to_vec();
@@ -197,7 +197,7 @@ impl JoinShape {
         self.output_rows(columns, count)
     }
 
-    /// Says of rows that come out [alone](Self::alone) whether they have a partner, where the join shows it.
+    /// In a mark join, sets the mark column of rows from [`alone`](Self::alone).
     pub(crate) fn marked(&self, rows: RecordBatch, has_partner: bool) -> Result<RecordBatch> {
         if !has_partner || !self.roles.contains(&Role::Mark) {
             return Ok(rows);
@@ -208,7 +208,7 @@ impl JoinShape {
         self.output_rows(columns, count)
     }
 
-    /// Gathers rows of a table that come out alone.
+    /// Builds the output for stored rows that appear alone.
     pub(crate) fn stored_alone(
         &self,
         side: usize,
@@ -223,8 +223,8 @@ impl JoinShape {
             .map_err(|error| Error::compute("put joined rows together", error))
     }
 
-    /// Settles candidates: keeps those that join, emits what comes of them, and notes who has
-    /// found a partner. `rows` are of side `side`; the table is of the other.
+    /// Verifies candidate pairs, emits their output and records which rows matched. `rows` belong
+    /// to `side`, and the table to the other side.
     pub(crate) fn settle(
         &self,
         side: usize,
@@ -252,9 +252,8 @@ impl JoinShape {
         Ok(())
     }
 
-    /// Emits the probing rows that come out alone, now that it is known which found a partner:
-    /// semi rows with one, and where no partner can come any more (`is_final`) outer and anti
-    /// rows without one.
+    /// Emits the probing rows that appear alone, once probing is done: matched rows of a semi join
+    /// and, if no further match is possible (`is_final`), unmatched rows of an outer or anti join.
     pub(crate) fn settle_alone(
         &self,
         side: usize,
@@ -277,7 +276,7 @@ impl JoinShape {
         Ok(())
     }
 
-    /// Emits the rows of a table that never found a partner, where the join shows them.
+    /// Emits the stored rows that never matched, if the join type requires it.
     pub(crate) fn settle_table(
         &self,
         side: usize,
@@ -297,8 +296,8 @@ impl JoinShape {
     }
 }
 
-/// A table that is probed, with a mark for each row that has found a partner; without marks
-/// where that does not count.
+/// A probed table with a flag for each row that has matched. The flags are empty if the side is not
+/// tracked.
 #[derive(Debug)]
 pub(crate) struct Marked<'a> {
     pub(crate) table: &'a Table,
@@ -321,7 +320,8 @@ fn roles(join_type: JoinType) -> Result<[Role; 2]> {
     }
 }
 
-/// A condition over left ++ right columns, of which only those that it reads are gathered.
+/// The residual predicate over the left and right columns. Only the columns that it reads are
+/// gathered.
 #[derive(Debug)]
 struct PairFilter {
     expr: Arc<dyn PhysicalExpr>,

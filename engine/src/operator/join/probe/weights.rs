@@ -1,4 +1,4 @@
-//! The weights of what a join emits.
+//! Assigns weights to the output of a join.
 
 use arrow::array::{BooleanArray, Int8Array, RecordBatch};
 use hashbrown::HashSet;
@@ -8,7 +8,7 @@ use crate::batch::Batch;
 use crate::hash::hash_columns;
 use crate::operator::join::store::side::Arrived;
 
-/// Makes a batch of rows that all come or are all taken back.
+/// Creates a batch in which every row has the same weight.
 pub(crate) fn weighted(rows: RecordBatch, weight: i8) -> Result<Batch> {
     if weight > 0 {
         return Ok(Batch::insert(rows));
@@ -26,8 +26,9 @@ pub(crate) fn changed(rows: RecordBatch, arrived: &Arrived, probes: &[u32]) -> R
     Batch::changes(rows, Int8Array::from_iter_values(weights))
 }
 
-/// Divides a batch into the retractions that may come out before all else, and the rest. None overtakes the insertion
-/// of its row: where state expires, it would pass for that of a row that is long gone.
+/// Splits a batch into the retractions that can be emitted first, and the rest. A retraction never
+/// overtakes the insertion of its row: with a state TTL downstream, it would be mistaken for that
+/// of an expired row.
 pub(crate) fn retractions_first(batch: Batch) -> Result<[Batch; 2]> {
     let Some(weights) = batch.weights() else { return Ok([batch.slice(0, 0), batch]) };
     let (mut hashes, mut inserted) = (Vec::new(), HashSet::new());

@@ -1,4 +1,4 @@
-//! Rows that are never taken back, in the order in which they came.
+//! The stored rows of an append-only input, in arrival order.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,14 +12,13 @@ use crate::state::table::ttl::{Ttl, take_times, with_times, without_times};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Rows of one side of a join whose stream has insertions only. The oldest may be dropped, by which the numbers
-/// of the others fall.
+/// The rows of an append-only side. Dropping the oldest rows renumbers the others.
 pub(crate) struct AppendedRows {
     pub(crate) table: Table,
     pub(crate) changed: ChangedSlots,
     ttl: Option<Ttl>,
-    /// When rows came, where they have a time to live: the time of a run's first row, and the number behind its
-    /// last, which came less than the time between two sweeps later.
+    /// With a TTL, the arrival times in runs: the time of a run's first row, and the row number
+    /// after its last. A run spans less than one sweep interval.
     runs: VecDeque<(TimestampMs, usize)>,
 }
 
@@ -48,7 +47,7 @@ impl AppendedRows {
         Ok(())
     }
 
-    /// Makes one run of the rows that are in none.
+    /// Closes a run over the rows that do not belong to one yet.
     pub(crate) fn end_run(&mut self, first: TimestampMs) {
         if let Some(ttl) = &mut self.ttl {
             self.runs.push_back((first, self.table.len()));
@@ -66,7 +65,7 @@ impl AppendedRows {
         self.ttl.as_ref()?.next_sweep()
     }
 
-    /// Drops rows that have outlived their time, and returns how many.
+    /// Drops the expired rows, and returns their number.
     pub(crate) fn sweep(&mut self, now: TimestampMs) -> usize {
         let Some(ttl) = &mut self.ttl else { return 0 };
         let old = ttl.sweep(now).saturating_sub(ttl.interval_ms());
@@ -89,7 +88,7 @@ impl AppendedRows {
         self.changed.drop_first(count);
     }
 
-    /// Adds to the rows of these rising numbers when their runs began, where that is known.
+    /// Appends the start time of each row's run, if known. `numbers` must be ascending.
     pub(crate) fn with_times(&self, rows: RecordBatch, numbers: &[u32]) -> Result<RecordBatch> {
         let run = |number: &u32| self.runs.partition_point(|(_, end)| *end <= *number as usize);
         if numbers.last().is_none_or(|last| run(last) == self.runs.len()) {
@@ -99,7 +98,7 @@ impl AppendedRows {
     }
 }
 
-/// Divides saved rows by when they came, oldest first. Those without a time go with the run after them.
+/// Splits restored rows into runs by arrival time, oldest first. Rows without a time come last.
 pub(crate) fn runs_of(saved: Vec<RecordBatch>) -> Result<Vec<(Option<TimestampMs>, RecordBatch)>> {
     let mut runs = Vec::new();
     for mut rows in saved {

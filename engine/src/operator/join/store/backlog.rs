@@ -1,4 +1,4 @@
-//! Rows that have come and are not joined yet.
+//! Input rows whose join has been deferred.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,21 +16,26 @@ use crate::{Error, Result};
 
 const NAMES: [&str; 2] = ["left backlog", "right backlog"];
 const VERSION: u16 = 1;
-/// Rows are joined in one go until they have so many candidates. The rest of their batch is put off.
+/// Rows are joined until they have this many candidate pairs. The rest of their batch is deferred.
 pub(crate) const CANDIDATES_AT_ONCE: usize = 1 << 20;
-/// What may be put off; beyond it, barriers wait.
+/// The maximum size of the backlog. Beyond it, barriers wait.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Batches with their sides, oldest first. They are state, so that a barrier need not wait for what comes of them.
+/// Deferred batches with their sides, oldest first. They are checkpointed, so a barrier need not
+/// wait for their output.
+///
+/// State: the keyed tables `left backlog` and `right backlog`, version 1, written in full. Columns:
+/// those of the input, then the weight.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     pub(crate) batches: VecDeque<(usize, Batch)>,
-    /// How many were looked at since the join's timer last fired.
+    /// The number of candidate pairs examined since the join's timer last fired.
     pub(crate) candidates: usize,
 }
 
 impl Backlog {
-    /// Adds a batch and tells whether to begin with it at once: many small ones keep a barrier waiting as one large does.
+    /// Adds a batch, and returns whether to start joining it at once. Many small batches delay a
+    /// barrier as much as one large batch.
     pub(crate) fn push(&mut self, side: usize, batch: Batch) -> bool {
         self.batches.push_back((side, batch));
         self.batches.len() == 1 && self.candidates < CANDIDATES_AT_ONCE
@@ -48,7 +53,7 @@ impl Backlog {
         self.memory_bytes() > BYTES_MAX
     }
 
-    /// Writes the rows of a side. How those of both took turns makes no difference to what they come to.
+    /// Writes the rows of a side. The interleaving of the two sides does not affect the result.
     pub(crate) fn write(&self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
         for batch in self.of_side(side.number) {
             let (rows, weights) = batch.clone().into_parts();
@@ -85,7 +90,8 @@ impl Backlog {
     }
 }
 
-/// Returns how many probes it takes to find so many candidates, to which `count` adds those of a hash.
+/// Returns how many of `hashes` must be probed to find `candidates` pairs. `count` adds the pairs
+/// of one hash.
 pub(crate) fn probes_until(
     hashes: &[u64],
     candidates: usize,

@@ -1,4 +1,4 @@
-//! How the rows of a join are written into checkpoints and read back.
+//! The checkpoint format of the rows of window and interval joins.
 
 use std::sync::Arc;
 
@@ -19,7 +19,10 @@ const FOUND: &str = "__found";
 /// The names of the sides' tables.
 pub(crate) const SIDES: [&str; 2] = ["left", "right"];
 
-/// Writes the tables of one side, each of which a watermark will drop as a whole.
+/// Writes the tables of one side, each of which a watermark will drop whole.
+///
+/// State: the keyed table `left` or `right`, version 1, written through [`Lists`]. Columns: those
+/// of the input, then whether the row has matched.
 #[derive(Debug)]
 pub(crate) struct SideWriter {
     lists: Lists,
@@ -27,13 +30,13 @@ pub(crate) struct SideWriter {
 }
 
 impl SideWriter {
-    /// Makes those of both sides, for a job of so many key groups.
+    /// Creates the writers of both sides, for a job with `key_groups` key groups.
     pub(crate) fn both(key_groups: u16) -> [Self; 2] {
         SIDES.map(|name| Self { lists: Lists::new(name, VERSION), key_groups })
     }
 
-    /// Writes what is new of tables. With each comes which rows have found a partner, where that counts; key groups
-    /// follow from the columns `keys`.
+    /// Writes the unsaved rows of tables, each with its match flags. The columns `keys` determine
+    /// the key groups.
     pub(crate) fn write(
         &mut self,
         mut tables: Vec<(&mut Table, &[bool])>,
@@ -58,10 +61,10 @@ impl SideWriter {
     }
 }
 
-/// Reads a side's rows back, each batch with the marks of those that have found a partner.
+/// Restores the rows of a side, each batch with its match flags.
 ///
 /// # Errors
-/// `Restore` where the columns are not those of the side.
+/// `Restore` if the columns do not match `schema`.
 pub(crate) fn read(
     side: usize,
     schema: &SchemaRef,

@@ -1,4 +1,4 @@
-//! Rows that may be taken back, each with how often it is there.
+//! The stored rows of an input with retractions, as distinct rows with multiplicities.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -16,34 +16,34 @@ use crate::state::table::keyed_table::KeyedTable;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Rows of one side of a join whose stream takes rows back.
+/// The rows of a side with retractions.
 ///
-/// A row may be taken back before it has come. It is then there a negative number of times, which
-/// is as good as not at all, until it has come.
+/// A retraction may arrive before its insertion. The row's multiplicity is then negative, and it
+/// counts as absent until the insertion arrives.
 pub(crate) struct CountedRows {
     schema: SchemaRef,
-    /// Each row once.
+    /// The distinct rows.
     pub(crate) table: KeyedTable,
-    /// The rows that are there, by the hash of their keys.
+    /// The present rows, by key hash.
     index: Chains,
     copies: Pages<Copies>,
     pub(crate) expired_retractions: u64,
-    /// Of the batch at hand.
+    /// Scratch space for the current batch.
     hashes: Vec<u64>,
     ids: Vec<u32>,
 }
 
-/// How often a row is there.
+/// The multiplicity of a row.
 #[derive(Debug, Clone, Copy, Default)]
 struct Copies {
-    /// How often it came, less how often it was taken back.
+    /// Insertions minus retractions.
     count: i32,
-    /// With how many of them the other side was joined.
+    /// The number of copies that have been joined with the other side.
     joined: i32,
 }
 
 impl CountedRows {
-    /// Starts without rows; the keys of `table` are whole rows of `schema`.
+    /// Creates an empty store. The keys of `table` are whole rows of `schema`.
     pub(crate) fn new(schema: &SchemaRef, table: KeyedTable) -> Self {
         Self {
             schema: schema.clone(),
@@ -56,8 +56,9 @@ impl CountedRows {
         }
     }
 
-    /// Counts rows. Returns those that make a difference to the other side, with their numbers: a row
-    /// that comes and goes within the batch makes none, nor does one that was taken back before.
+    /// Applies a batch to the multiplicities. Returns the rows that affect the other side, with
+    /// their numbers. An insertion that cancels a retraction, earlier or in the same batch, does
+    /// not.
     pub(crate) fn count(&mut self, arrived: Arrived, now: TimestampMs) -> Result<Arrived> {
         self.intern(&arrived.rows)?;
         self.table.mark(&self.ids);
@@ -100,17 +101,17 @@ impl CountedRows {
         Ok(())
     }
 
-    /// Returns a bound that all numbers are below.
+    /// Returns an exclusive upper bound on the row numbers.
     pub(crate) fn bound(&self) -> usize {
         self.table.id_bound()
     }
 
-    /// Returns the numbers of the rows that are there.
+    /// Returns the numbers of the present rows.
     pub(crate) fn numbers(&self) -> Vec<u32> {
         (0..self.copies.len() as u32).filter(|id| self.joined(*id) > 0).collect()
     }
 
-    /// Frees the rows of the last batch that are not there any more.
+    /// Frees the rows of the last batch whose multiplicity is zero.
     pub(crate) fn free_gone(&mut self) {
         for id in &self.ids {
             if self.copies[*id as usize].count == 0 {
@@ -125,8 +126,8 @@ impl CountedRows {
         self.index.find(hash, visit);
     }
 
-    /// Returns the stored rows of pairs as a table, which the pairs name from then on, and the number
-    /// of each.
+    /// Decodes the stored rows of `pairs` into a table, and points the pairs at it. Also returns
+    /// the original row numbers.
     pub(crate) fn decode(&self, pairs: &mut Pairs) -> Result<(Table, Vec<u32>)> {
         let places = (0..pairs.len() as u32).collect();
         let ids = std::mem::replace(&mut pairs.stored, places);
@@ -150,19 +151,19 @@ impl CountedRows {
         self.copies[id as usize].joined as usize
     }
 
-    /// Begins a snapshot. Returns the rows that have changed, those taken back before they have come as well.
+    /// Begins a snapshot. Returns the changed rows, including those with a negative multiplicity.
     pub(crate) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
         let mut ids = self.table.take_changes(writer)?;
         ids.retain(|id| self.copies.len() > *id as usize && self.copies[*id as usize].count != 0);
         Ok(ids)
     }
 
-    /// Returns how often a row came, less how often it was taken back.
+    /// Returns a row's insertions minus its retractions.
     pub(crate) fn copies(&self, id: u32) -> i32 {
         self.copies[id as usize].count
     }
 
-    /// Puts rows in that were there before a restore, with their copies; returns their numbers.
+    /// Restores rows with their multiplicities, and returns their numbers.
     pub(crate) fn restore(
         &mut self,
         rows: &RecordBatch,
@@ -179,7 +180,7 @@ impl CountedRows {
         Ok(self.ids.clone())
     }
 
-    /// Forgets the rows that have outlived their time.
+    /// Drops the expired rows.
     pub(crate) fn sweep(&mut self, now: TimestampMs) {
         for id in self.table.expired(now) {
             if std::mem::take(&mut self.copies[id as usize]).joined > 0 {
@@ -189,7 +190,7 @@ impl CountedRows {
         }
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.table.memory_bytes() + self.index.memory_bytes() + self.copies.memory_bytes()
     }

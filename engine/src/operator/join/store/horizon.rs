@@ -1,4 +1,4 @@
-//! Rows of one side of a join that no row to come reaches.
+//! Evicts the rows of one side that are beyond a one-sided time bound.
 
 use arrow::compute::max;
 
@@ -11,15 +11,15 @@ use crate::operator::OperatorContext;
 use crate::operator::late_rows::Lateness;
 use crate::time::{TimestampMs, Watermark};
 
-/// Fewer rows are not worth a look.
+/// Smaller sides are not checked.
 const ROWS_MIN: usize = 1 << 16;
 
-/// Drops such rows whenever the side has doubled. A row of the other side is late only if it could have met one that
-/// is gone.
+/// Evicts rows that can no longer match, whenever the side has doubled in size. A row of the other
+/// side is late only if it could have matched an evicted row.
 pub(crate) struct Expiry {
     horizon: Horizon,
     pub(crate) lateness: Lateness,
-    /// How many rows were left the last time.
+    /// The number of rows left after the last eviction.
     kept: usize,
 }
 
@@ -33,7 +33,7 @@ impl Expiry {
         }
     }
 
-    /// Returns the rows of a side that find all their partners.
+    /// Drops the rows that could have matched an evicted row.
     pub(crate) fn admit(&mut self, side: usize, batch: Batch) -> Result<Batch> {
         if side == self.horizon.side || self.lateness.passed.for_some() == TimestampMs::MIN {
             return Ok(batch);

@@ -1,4 +1,4 @@
-//! What a join keeps of a side whose rows never become too old.
+//! The stored rows of one input of a changelog join.
 
 use std::time::Duration;
 
@@ -20,19 +20,19 @@ use crate::state::table::keyed_table::KeyedTable;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// Rows that arrive, with what is computed of them once.
+/// An input batch with its key hashes and weights.
 pub(crate) struct Arrived {
     pub(crate) rows: RecordBatch,
-    /// Of their keys.
+    /// The hash of each row's keys.
     pub(crate) hashes: Vec<u64>,
-    /// +1 or -1 for each; `None` where none is taken back.
+    /// +1 or -1 for each row; `None` if all are insertions.
     pub(crate) weights: Option<Vec<i8>>,
-    /// Their numbers, where they are counted.
+    /// The stored row numbers, on a side with retractions.
     pub(crate) ids: Vec<u32>,
 }
 
 impl Arrived {
-    /// Returns +1 for a row that comes and -1 for one that is taken back.
+    /// Returns +1 for an insertion and -1 for a retraction.
     #[inline]
     pub(crate) fn weight(&self, row: usize) -> i8 {
         self.weights.as_ref().map_or(1, |weights| weights[row])
@@ -53,7 +53,7 @@ impl Arrived {
     }
 }
 
-/// Picks rows by their rising places.
+/// Selects rows by ascending indices.
 pub(crate) fn take_rows(rows: &RecordBatch, places: &[u32]) -> Result<RecordBatch> {
     if rows.num_columns() == 0 || places.len() == rows.num_rows() {
         return Ok(rows.slice(0, places.len()));
@@ -62,27 +62,26 @@ pub(crate) fn take_rows(rows: &RecordBatch, places: &[u32]) -> Result<RecordBatc
         .map_err(|error| Error::compute("divide the rows of a join", error))
 }
 
-/// The rows of one side, by number.
+/// The stored rows of one side, addressed by number.
 pub(crate) struct Kept {
     pub(crate) rows: KeptRows,
-    /// How many partners each row has; empty where that does not count.
+    /// The match count of each row; empty if the side is not tracked.
     pub(crate) partners: Pages<u32>,
     pub(crate) is_tracked: bool,
 }
 
 pub(crate) enum KeptRows {
-    /// Rows that are never taken back.
+    /// An append-only input.
     Appended(Box<AppendedRows>),
-    /// Rows that may be.
+    /// An input with retractions.
     Counted(Box<CountedRows>),
 }
 
 impl Kept {
-    /// Starts without rows; `is_tracked` tells whether it counts who has partners. Rows that are not
-    /// written for longer than `ttl` may be dropped.
+    /// Creates an empty store. It counts matches if `is_tracked`, and rows expire after `ttl`.
     ///
     /// # Errors
-    /// `Invalid` where rows may be taken back that cannot be compared.
+    /// `Invalid` if the input has retractions and its rows cannot be compared.
     pub(crate) fn new(
         side: usize,
         schema: &SchemaRef,
@@ -105,12 +104,12 @@ impl Kept {
         Ok(Self { rows, partners: Pages::default(), is_tracked })
     }
 
-    /// Tells whether rows may be taken back.
+    /// Returns whether the input has retractions.
     pub(crate) fn retracts(&self) -> bool {
         matches!(self.rows, KeptRows::Counted(_))
     }
 
-    /// Returns the rows that make a difference to the other side.
+    /// Returns the rows that affect the other side.
     pub(crate) fn count(&mut self, arrived: Arrived, now: TimestampMs) -> Result<Arrived> {
         match &mut self.rows {
             KeptRows::Appended(_) => Ok(arrived),
@@ -124,7 +123,7 @@ impl Kept {
         }
     }
 
-    /// Returns how many rows were taken back that had expired.
+    /// Returns the number of retractions of expired rows.
     pub(crate) fn expired_retractions(&self) -> u64 {
         match &self.rows {
             KeptRows::Appended(_) => 0,
@@ -132,7 +131,7 @@ impl Kept {
         }
     }
 
-    /// Returns the numbers of all rows that are there.
+    /// Returns the numbers of all present rows.
     pub(crate) fn numbers(&self) -> Vec<u32> {
         match &self.rows {
             KeptRows::Appended(appended) => (0..appended.table.len() as u32).collect(),
@@ -151,7 +150,7 @@ impl Kept {
         }
     }
 
-    /// Returns how many copies of a row are there.
+    /// Returns the multiplicity of a row.
     pub(crate) fn copies(&self, number: u32) -> usize {
         match &self.rows {
             KeptRows::Appended(_) => 1,
@@ -167,7 +166,7 @@ impl Kept {
         }
     }
 
-    /// Prepares for so many probes.
+    /// Prepares the index for `probes` lookups.
     pub(crate) fn prepare(&mut self, probes: usize) {
         if let KeptRows::Appended(appended) = &mut self.rows {
             appended.table.prepare(probes);
@@ -183,7 +182,7 @@ impl Kept {
         }
     }
 
-    /// Returns how many of these probes it takes to find so many candidates; all where they find fewer.
+    /// Returns how many of `hashes` must be probed to find `candidates` pairs, or all of them.
     pub(crate) fn probes_until(&self, hashes: &[u64], candidates: usize) -> usize {
         match &self.rows {
             KeptRows::Appended(appended) => {
@@ -195,7 +194,7 @@ impl Kept {
         }
     }
 
-    /// Notes that rows may get or lose partners.
+    /// Marks rows whose match counts may change.
     pub(crate) fn mark(&mut self, rows: &[Stored]) {
         match &mut self.rows {
             _ if !self.is_tracked => {}
@@ -208,7 +207,7 @@ impl Kept {
         }
     }
 
-    /// Keeps rows that were joined, with the number of their partners where that counts.
+    /// Stores rows that were joined, with their match counts if the side is tracked.
     pub(crate) fn keep(
         &mut self,
         arrived: &Arrived,
@@ -234,7 +233,7 @@ impl Kept {
         Ok(())
     }
 
-    /// Forgets rows that are never taken back: the other side has ended, and nobody asks for them.
+    /// Drops append-only rows, which are no longer needed once the other side has ended.
     pub(crate) fn forget_appended(&mut self) {
         if let KeptRows::Appended(appended) = &mut self.rows {
             appended.clear();
@@ -242,7 +241,7 @@ impl Kept {
         }
     }
 
-    /// Returns when to look for old rows.
+    /// Returns the time of the next TTL sweep.
     pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
         match &self.rows {
             KeptRows::Appended(appended) => appended.next_sweep(),
@@ -250,7 +249,7 @@ impl Kept {
         }
     }
 
-    /// Drops old rows, without a word to anybody.
+    /// Drops the expired rows, without retracting their output.
     pub(crate) fn sweep(&mut self, now: TimestampMs) {
         match &mut self.rows {
             KeptRows::Appended(appended) => {
@@ -265,7 +264,7 @@ impl Kept {
         }
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let rows = match &self.rows {
             KeptRows::Appended(appended) => appended.table.memory_bytes(),

@@ -1,4 +1,4 @@
-//! How the rows of a [`Kept`] side are written into checkpoints and read back.
+//! The checkpoint format of the rows of a changelog join.
 
 use std::sync::Arc;
 
@@ -16,11 +16,11 @@ use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
 
 pub(crate) const VERSION: u16 = 1;
-/// Columns behind those of the rows.
+/// The columns that follow those of the input.
 const COPIES: &str = "__copies";
 const PARTNERS: &str = "__partners";
 
-/// A side of a join, as its state names it.
+/// The index, schema and keys of a side, which determine its state layout.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Side<'a> {
     pub(crate) number: usize,
@@ -31,7 +31,7 @@ pub(crate) struct Side<'a> {
 }
 
 impl Kept {
-    /// Writes the rows that have changed with what is known of them, batch by batch and mostly without copies.
+    /// Writes the changed rows with their counts, batch by batch and mostly without copying.
     pub(crate) fn write(&mut self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
         let group = |hash: u64| key_group(hash, side.key_groups);
         let with_partners = |rows: RecordBatch, numbers: &[u32]| {
@@ -75,7 +75,7 @@ impl Kept {
         Ok(())
     }
 
-    /// Takes a snapshot that has no rows.
+    /// Takes an empty snapshot, deleting all saved rows.
     pub(crate) fn write_nothing(&mut self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
         match &mut self.rows {
             KeptRows::Appended(appended) => {
@@ -85,7 +85,7 @@ impl Kept {
         }
     }
 
-    /// Takes the rows back.
+    /// Restores the rows.
     pub(crate) fn read(&mut self, side: Side<'_>, state: &StateReader) -> Result<()> {
         let (is_tracked, retracts) = (self.is_tracked, self.retracts());
         let split = |rows| Saved::new(side, &rows, retracts, is_tracked);
@@ -116,7 +116,7 @@ impl Kept {
     }
 }
 
-/// Rows of a checkpoint. Numbers that do not count for the side are empty.
+/// Rows from a checkpoint. Counts that the side does not maintain are empty.
 struct Saved {
     rows: RecordBatch,
     hashes: Vec<u64>,

@@ -1,4 +1,4 @@
-//! Rows in columns, found by the hash of their keys.
+//! A columnar row store with a lazily built hash index.
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -15,14 +15,13 @@ use crate::{Error, Result};
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
-/// So many probes look through rows that are not indexed yet before these are indexed. Scanning
-/// sixteen hashes costs about what indexing one does, so that neither a table that is hardly
-/// ever probed nor one that is probed all the time does needless work.
+/// Unindexed rows are scanned by this many probes before they are indexed. Scanning 16 hashes costs
+/// about as much as indexing one, so neither rarely nor constantly probed tables waste work.
 const SCANS_MAX: usize = 16;
-/// Rows of no more bytes than this are put into one batch, which takes them twice for a while.
+/// A sealed table up to this size is concatenated into one batch, which briefly doubles its memory.
 const GATHERED_BYTES_MAX: usize = 64 << 20;
 
-/// Rows that are appended and never changed. A row's number is its place among all.
+/// An append-only table of rows, indexed by key hash. A row's number is its position.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     batches: Vec<RecordBatch>,
@@ -38,7 +37,7 @@ pub(crate) struct Table {
     /// Probes since rows were last indexed.
     scans: usize,
     ledger: Ledger,
-    /// What checkpoints have of it, where it is one of their lists.
+    /// How much of the table is in checkpoints, if it is written as an append-only list.
     pub(crate) saved: Saved,
 }
 
@@ -72,7 +71,8 @@ impl Table {
         &self.hashes
     }
 
-    /// Returns how many of these probes it takes to find so many candidates in tables; all where they find fewer.
+    /// Returns how many of `hashes` must be probed to find `candidates` pairs in `tables`, or all
+    /// of them.
     pub(crate) fn probes_until(tables: &[&Self], hashes: &[u64], candidates: usize) -> usize {
         if tables.iter().map(|table| table.alike_max()).sum::<usize>() * hashes.len() < candidates {
             return hashes.len();
@@ -95,7 +95,7 @@ impl Table {
         (batch, (row - self.starts[batch]) as usize)
     }
 
-    /// Divides rising numbers of rows by their batches; with each comes the number of its first row.
+    /// Groups ascending row numbers by batch. Each batch comes with the number of its first row.
     pub(crate) fn by_batch<'a>(
         &'a self,
         mut rows: &'a [u32],
@@ -125,7 +125,7 @@ impl Table {
         &self.hashes[start..start + self.batches[batch].num_rows()]
     }
 
-    /// Returns an estimate of the bytes that it will hold once it is sealed.
+    /// Returns an estimate of its memory once it is sealed.
     pub(crate) fn sealed_bytes(&self) -> usize {
         let unindexed = self.len() - self.previous.len();
         let heads = (unindexed * 8 / 7).next_power_of_two();
@@ -133,7 +133,7 @@ impl Table {
         self.memory_bytes() + if unindexed > 0 { index } else { 0 }
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.ledger.bytes()
             + self.hashes.capacity() * size_of::<u64>()
@@ -144,7 +144,7 @@ impl Table {
     /// Appends rows with their hashes.
     ///
     /// # Errors
-    /// `Compute` where small batches cannot be put together.
+    /// `Compute` if small batches cannot be concatenated.
     pub(crate) fn push(&mut self, rows: &RecordBatch, hashes: &[u64]) -> Result<()> {
         debug_assert_eq!(rows.num_rows(), hashes.len(), "one hash per row");
         if rows.num_rows() == 0 {
@@ -162,8 +162,8 @@ impl Table {
         self.gather_small_batches()
     }
 
-    /// Puts the last batches together while they are small and alike in size, so that rows that
-    /// trickle in are copied a few times each and do not stay in thousands of batches.
+    /// Merges the last batches while they are small and similar in size. Rows that trickle in are
+    /// copied a few times each instead of staying in thousands of batches.
     fn gather_small_batches(&mut self) -> Result<()> {
         while let [.., first, second] = self.batches.as_slice() {
             let (before, after) = (first.num_rows(), second.num_rows());
@@ -177,8 +177,7 @@ impl Table {
         Ok(())
     }
 
-    /// Indexes all rows, and puts them into one batch where these are few: for a table that is
-    /// complete.
+    /// Indexes a complete table, and concatenates it if it is small.
     pub(crate) fn seal(&mut self) -> Result<()> {
         if let [first, _, ..] = self.batches.as_slice()
             && self.ledger.bytes() <= GATHERED_BYTES_MAX
@@ -192,7 +191,7 @@ impl Table {
         Ok(())
     }
 
-    /// Drops the first `count` rows, by which the numbers of the others fall.
+    /// Drops the first `count` rows, which renumbers the others.
     pub(crate) fn drop_first(&mut self, count: usize) {
         let ends = self.starts.iter().skip(1).map(|start| *start as usize).chain([self.len()]);
         let batches = ends.take(self.batches.len()).take_while(|end| *end <= count).count();
@@ -222,7 +221,7 @@ impl Table {
         self.batches.push(rows);
     }
 
-    /// Prepares for so many probes.
+    /// Builds the index if `probes` more lookups justify it.
     pub(crate) fn prepare(&mut self, probes: usize) {
         self.scans += probes;
         if self.scans > SCANS_MAX && self.previous.len() < self.len() {

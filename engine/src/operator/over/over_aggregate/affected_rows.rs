@@ -1,4 +1,4 @@
-//! The rows of a group that have to be computed again after some have changed.
+//! Finds the rows of a group that must be recomputed after a change.
 
 use std::cmp::Ordering;
 
@@ -25,8 +25,8 @@ pub(super) fn reach(call: &OverCall) -> Option<usize> {
         }
         "first_value" | "last_value" | "nth_value" | "count" | "min" | "max" | "bool_and"
         | "bool_or" | "median" | "percentile_cont" => true,
-        // How a sliding sum of floats is rounded depends on the row at which it began, so a
-        // retraction computed from an excerpt could differ from the row that was emitted.
+        // The rounding of a sliding float sum depends on its first row, so a retraction computed
+        // from part of the group could differ from the emitted row.
         "sum" | "avg" => !call.output.data_type().is_floating(),
         _ => false,
     };
@@ -112,7 +112,7 @@ pub(super) fn excerpt(
     }
 }
 
-/// Appends rows until `count` of them stand, which means that they have a positive number of copies.
+/// Appends rows until `count` of them have a positive multiplicity.
 fn take_standing<'a>(
     mut rows: impl Iterator<Item = &'a RankedRow>,
     mut count: usize,

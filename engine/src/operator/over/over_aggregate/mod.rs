@@ -1,4 +1,4 @@
-//! Functions OVER the rows of each key.
+//! `OverAggregate`: `OVER` functions with any frame, order and changelog mode.
 
 mod affected_rows;
 
@@ -27,11 +27,13 @@ use crate::time::{TimestampMs, Watermark};
 use crate::wording::aggregate_sql;
 use crate::{Error, Result};
 
-/// Keeps the rows of each key in order, and passes them on with what DataFusion's functions say of them.
+/// Stores the rows of each key in order, and appends the results of DataFusion's window functions.
 ///
-/// A row may change the results of other rows of its key. A flush computes an [`excerpt()`] around the
-/// changed rows as it was and as it is, and emits the rows whose results differ. If only final rows are
-/// wanted, they are computed once, when the input has ended.
+/// A row can change the results of other rows of its key. A flush computes the [`excerpt()`] before
+/// and after the changes, and emits those whose results differ. With [`Emit::Final`], results are
+/// computed once, at the end of input.
+///
+/// State: the input rows, in [`OrderedGroups`]. Results are not stored.
 pub(crate) struct OverAggregate {
     spec: OverAggregateSpec,
     calls: Vec<Arc<dyn WindowExpr>>,
@@ -41,8 +43,8 @@ pub(crate) struct OverAggregate {
     converter: RowConverter,
     /// The greatest [reach] of the calls.
     reach: Option<usize>,
-    /// The groups that have changed since the last flush, with their changes unless only final rows
-    /// are wanted.
+    /// The groups that have changed since the last flush, with their changes unless the mode is
+    /// [`Emit::Final`].
     dirty: Vec<(u32, Vec<Change>)>,
     /// The index of each group in `dirty`.
     dirty_index: Pages<Option<u32>>,
@@ -65,16 +67,16 @@ struct Changes {
     ids: Vec<u32>,
     places: Vec<Place>,
     weights: Vec<i8>,
-    /// Where the results of each row are: in which piece, and where there.
+    /// The piece and row of each row's results.
     sources: Vec<(usize, usize)>,
     pieces: Vec<Vec<ArrayRef>>,
 }
 
 impl OverAggregate {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where rows cannot be ordered, `Compute` where a function does not take its arguments.
+    /// `Invalid` if rows cannot be ordered, `Compute` where a function does not take its arguments.
     pub(crate) fn new(
         spec: &OverAggregateSpec,
         node: &OperatorNode,
@@ -145,7 +147,7 @@ impl OverAggregate {
         &mut self.dirty[*index as usize].1
     }
 
-    /// Returns the rows to compute of a dirty group, as they were and as they are.
+    /// Returns the rows of a dirty group to compute, before and after its changes.
     fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> [Vec<Place>; 2] {
         if self.spec.emit != Emit::Final {
             return excerpt(&self.groups, id, &mut changes, self.reach);
@@ -159,7 +161,7 @@ impl OverAggregate {
         [Vec::new(), places]
     }
 
-    /// Adds what the rows of a group differ in from those before.
+    /// Appends the differences between `before` and `after` to `changes`.
     fn compare(&self, id: u32, before: Computed, after: Computed, changes: &mut Changes) {
         let piece = changes.pieces.len();
         let mut give = |computed: &Computed, weight: i8, row: usize| {
@@ -280,7 +282,7 @@ impl Operator for OverAggregate {
         Ok(())
     }
 
-    /// What is emitted may be as old as any row.
+    /// A change can affect a row of any age, so only the final watermark is forwarded.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         if watermark < Watermark::MAX {
             return Ok(Watermark::MIN);

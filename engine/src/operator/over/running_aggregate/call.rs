@@ -1,4 +1,4 @@
-//! One function over the frames of many keys.
+//! Evaluates one `OVER` call for many keys at once.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,8 +15,9 @@ use crate::operator::aggregate::accumulators::{Column, column, framed};
 use crate::operator::aggregate::call::Aggregate;
 use crate::{Error, Result};
 
-/// The rows of a batch in rounds: the first of each key, then the second of each. Each row's result is read before the
-/// next row of its key is added, and yet all keys are computed together.
+/// The rows of a batch in rounds: the first row of each key, then the second of each, and so on.
+/// Each row's result is read before the next row of its key is added, yet all keys are processed as
+/// a batch.
 pub(super) struct Rounds {
     /// The rows round by round, and where in that order each row is.
     order: UInt32Array,
@@ -27,7 +28,7 @@ pub(super) struct Rounds {
 }
 
 impl Rounds {
-    /// Takes each row's key and round.
+    /// Creates the rounds from each row's key id and round.
     pub(super) fn new(ids: &[u32], round_of: &[u32]) -> Self {
         let mut order: Vec<u32> = (0..ids.len() as u32).collect();
         order.sort_by_key(|row| round_of[*row as usize]);

@@ -1,4 +1,5 @@
-//! Functions OVER the rows before each row: running totals, moving averages, LAG.
+//! `RunningAggregate`: `OVER` functions of preceding rows, such as running totals, moving averages
+//! and `LAG`.
 
 mod call;
 
@@ -27,18 +28,22 @@ use crate::{Error, Result};
 
 const VERSION: u16 = 1;
 const NUMBER: &str = "number of the row";
-/// Keys that are copied at a time for a snapshot.
+/// Keys per snapshot piece.
 const SAVED_KEYS: usize = 256 << 10;
 
-/// Emits each row once, with results that no later row changes. Of a key it keeps the aggregates, and the arguments
-/// of rows that are still to enter or leave a frame.
+/// Emits each row once, with results that no later row changes. Per key it stores the accumulators
+/// and the arguments of rows that have yet to enter or leave a frame.
 ///
-/// By event time a row is due once the watermark is beyond it, not at it: with a watermark that does not lag, further
-/// rows of the same time would else be late or not as batches happen to be cut.
+/// In event time, a row is due once the watermark is past it, not at it. Otherwise, with a
+/// watermark without delay, batch boundaries would decide whether further rows of the same time are
+/// late.
+///
+/// State: the keyed delta `frames`, version 1. Columns: the row count, the keys, then the state of
+/// each accumulator. In event time, also the [`TimeBuffer`].
 pub(crate) struct RunningAggregate {
     spec: RunningAggregateSpec,
     output: SchemaRef,
-    /// `None` where rows are taken as they arrive.
+    /// `None` if rows are processed in arrival order.
     buffer: Option<TimeBuffer>,
     table: KeyedTable,
     /// How many rows each key has had.
@@ -51,10 +56,11 @@ pub(crate) struct RunningAggregate {
 }
 
 impl RunningAggregate {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where keys or arguments cannot be kept, `Compute` where a function does not take them.
+    /// `Invalid` if keys or arguments cannot be kept, `Compute` where a function does not take
+    /// them.
     pub(crate) fn new(
         spec: &RunningAggregateSpec,
         node: &OperatorNode,
@@ -94,7 +100,7 @@ impl RunningAggregate {
         Ok(ids)
     }
 
-    /// Takes the next rows in their order.
+    /// Processes and emits the next rows, which are in sort order.
     fn emit(&mut self, rows: &RecordBatch, out: &mut Output) -> Result<()> {
         let count = rows.num_rows();
         let keys: Vec<_> = self.spec.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
@@ -131,7 +137,8 @@ impl RunningAggregate {
         })
     }
 
-    /// Returns each row's time, and a number that it shares with its peers. No two rows arrive together.
+    /// Returns each row's time and an id that it shares with its peers. In arrival order, rows have
+    /// no peers.
     fn times_and_peers(&self, rows: &RecordBatch) -> arrow::error::Result<(ArrayRef, Vec<usize>)> {
         let order: Vec<_> =
             self.spec.order_by.iter().map(|key| Arc::clone(rows.column(key.column))).collect();
@@ -167,7 +174,7 @@ impl RunningAggregate {
     }
 }
 
-/// Deals rows out over rounds, peers into one.
+/// Assigns rows to rounds. Peers go into the same round.
 fn rounds(ids: &[u32], peers: impl Iterator<Item = usize>) -> Rounds {
     let mut last: HashMap<u32, (usize, u32)> = HashMap::new();
     let round = |(id, peers): (&u32, usize)| {

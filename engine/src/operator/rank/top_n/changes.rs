@@ -1,4 +1,4 @@
-//! Which rows of a group are shown, and how they differ from those before.
+//! Ranks the rows of a group and compares them with the previously emitted ones.
 
 use std::cmp::Ordering;
 
@@ -6,14 +6,14 @@ use super::TopN;
 use crate::graph::Ranking;
 use crate::state::memory::pages::Place;
 
-/// A row that is passed on, with its number.
+/// A row within the rank range, and its rank.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Shown {
     pub(super) place: Place,
     pub(super) number: u64,
 }
 
-/// A row that is to be emitted or taken back.
+/// A row to emit or retract.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Change {
     pub(super) group: u32,
@@ -22,7 +22,7 @@ pub(super) struct Change {
 }
 
 impl TopN {
-    /// Numbers the rows of a group and adds those whose numbers are wanted.
+    /// Ranks the rows of a group and appends those within the rank range.
     pub(super) fn show(&self, id: u32, shown: &mut Vec<Shown>) {
         let ranking = self.spec.ranking;
         let (mut seen, mut number) = (0_u64, 0_u64);
@@ -45,7 +45,7 @@ impl TopN {
                     Ranking::Rank => seen,
                     Ranking::DenseRank => number + 1,
                 };
-                // Copies of a row are alike.
+                // Copies of a row are peers.
                 is_peer = true;
                 if number > self.spec.last {
                     return false;
@@ -58,7 +58,7 @@ impl TopN {
         });
     }
 
-    /// Compares rows by their bytes, and by their numbers where these are shown.
+    /// Compares rows by their encoding, and by rank if it is part of the output.
     pub(super) fn compare(&self, one: &Shown, other: &Shown) -> Ordering {
         let bytes = |shown: &Shown| self.groups.row(shown.place);
         let numbers =
@@ -67,8 +67,8 @@ impl TopN {
     }
 }
 
-/// Gives what rows differ in from those before. Where each row has a number of its own that is shown, one
-/// replaces the other that has its number; else those that are gone come before those that are new.
+/// Passes the differences between `before` and `after` to `give`. With `by_number`, each row
+/// replaces the one with the same row number. Otherwise all retractions precede all insertions.
 pub(super) fn changes(
     before: &[Shown],
     after: &[Shown],

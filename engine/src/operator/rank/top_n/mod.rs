@@ -1,4 +1,4 @@
-//! The first rows of each key: Top-N, and with one row deduplication.
+//! `TopN`: the first N rows of each key. With N = 1 it deduplicates.
 
 mod changes;
 mod windows;
@@ -20,40 +20,43 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Groups that may have changed before what has changed is emitted without being asked for.
+/// The operator flushes by itself when more groups than this have changed.
 const DIRTY_MAX: usize = 65_536;
 
-/// Keeps the rows of each key in order and passes on those whose numbers are wanted. Changes are
-/// gathered, and a flush emits what a group's first rows differ in from those that were emitted.
+/// Stores the rows of each key in order and emits those within the rank range. Changes are
+/// buffered; a flush emits the difference between a group's current and previous top rows.
 ///
-/// Where rows are never taken back, only those are kept that are wanted; else the next ones move up, and
-/// all are.
+/// For `ROW_NUMBER` over append-only input, only the top rows are stored. Otherwise all rows are,
+/// since a retraction promotes the next one.
+///
+/// State: [`OrderedGroups`] and, for a window Top-N, the watermarks.
 pub(crate) struct TopN {
     spec: TopNSpec,
     output: SchemaRef,
     groups: OrderedGroups,
-    /// Those that may have changed since the last flush, and where in `before` their rows begin.
+    /// The groups that may have changed since the last flush, and where their rows start in
+    /// `before`.
     dirty: Vec<(u32, usize)>,
     is_dirty: Pages<bool>,
-    /// What was emitted of them.
+    /// The previously emitted rows of the dirty groups.
     before: Vec<Shown>,
     /// How many of them the flush that is under way has done.
     flushed: usize,
-    /// Whether rows beyond the wanted ones are dropped.
+    /// Whether rows beyond the rank range are dropped.
     drops_rest: bool,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
     emits: bool,
     is_over: bool,
     windows: Option<Windows>,
-    /// By how many the keys with several rows have become more, where each should have one.
+    /// The net increase in keys with several rows, if each key should have one.
     crowded: i64,
 }
 
 impl TopN {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where rows cannot be ordered.
+    /// `Invalid` if rows cannot be ordered.
     pub(crate) fn new(
         spec: &TopNSpec,
         node: &OperatorNode,
@@ -84,7 +87,7 @@ impl TopN {
         })
     }
 
-    /// Keeps in mind what was emitted of a group that is about to change.
+    /// Records the emitted rows of a group that is about to change.
     fn touch(&mut self, id: u32) {
         if std::mem::replace(&mut self.is_dirty[id as usize], true) {
             return;
@@ -97,7 +100,7 @@ impl TopN {
         }
     }
 
-    /// Returns about a batch of what the next dirty groups differ in from what was emitted of them.
+    /// Returns about one batch of changes, for the next dirty groups.
     fn next_changes(&mut self) -> Vec<Change> {
         let by_number = self.spec.numbered && self.spec.ranking == Ranking::RowNumber;
         let (mut changed, mut after) = (Vec::new(), Vec::new());
@@ -165,7 +168,7 @@ impl Operator for TopN {
             }
             self.touch(id);
             let weight = weights.as_ref().map_or(1, |weights| weights.value(row));
-            // First the room, so that a group of one row never becomes a list.
+            // Evicts first, so that a single-row group never allocates a list.
             if self.drops_rest && self.groups.group(id).len() >= wanted {
                 self.groups.pop(id);
             }
@@ -178,7 +181,7 @@ impl Operator for TopN {
         if self.emits && self.dirty.len() > DIRTY_MAX { self.flush(out) } else { Ok(()) }
     }
 
-    /// What is emitted may be as old as any row, unless it waits for its window.
+    /// Without windows, an emitted row can have any age, so only the final watermark is forwarded.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         if let Some(windows) = &mut self.windows {
             let new: Vec<u32> = self.dirty.drain(..).map(|(id, _)| id).collect();
@@ -199,7 +202,7 @@ impl Operator for TopN {
     fn processing_time(&mut self, now: TimestampMs, out: &mut Output) -> Result<Option<Watermark>> {
         if self.groups.next_sweep().is_some_and(|sweep| sweep <= now) {
             self.flush(out)?;
-            // Where that has paused, the timer stays due.
+            // If the flush has paused, the timer stays due.
             if self.dirty.is_empty() {
                 self.groups.sweep(now);
             }

@@ -1,4 +1,4 @@
-//! Groups that are complete when their window is over.
+//! Window Top-N, whose groups are complete when their window closes.
 
 use crate::batch::columns::milliseconds;
 use crate::graph::TopNSpec;
@@ -11,7 +11,7 @@ use crate::{Error, Result};
 
 /// The groups of open windows.
 pub(super) struct Windows {
-    /// The place among the keys of a time of the window, and how long after it that is over.
+    /// The index of the window time among the keys, and how long after that time the window closes.
     key: usize,
     over_after_ms: i64,
     open: Timers,
@@ -32,7 +32,7 @@ impl Windows {
         }))
     }
 
-    /// Takes the groups that are new, and returns those that are complete.
+    /// Registers the `new` groups and advances the watermark. Returns the groups that are complete.
     pub(super) fn advance(
         &mut self,
         new: &[u32],

@@ -1,4 +1,4 @@
-//! Sessions of rows that come and go.
+//! `ChangelogSession`: session windows over changelog records.
 
 mod timeline;
 
@@ -28,15 +28,19 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Keeps the rows that stand of each key in the order of time, and emits those of a session once the watermark has
-/// reached its end. A change is late only where it would be of a session that has fired.
+/// Stores the current rows of each key in time order, and emits the rows of a session once the
+/// watermark reaches its end. A change is late only if it belongs to a session that has fired.
 ///
-/// A row that goes may cut off a session whose end has long passed. That fires with the next watermark, so the end of a
-/// session says nothing of the watermark: each row is told the time at which its session has fired as well.
+/// A retraction can split off a session whose end has long passed. That session fires with the next
+/// watermark, so session ends do not bound the watermark. Each output row therefore also carries
+/// the time at which its session fired.
 ///
-/// A watermark may come between the two lines of an update. So a row that a -U takes back leaves a placeholder, which
-/// keeps sessions together and is never emitted, until the key's next +U. That may go to another key or be filtered
-/// out: it is given up once the watermark is a gap beyond all rows that had come.
+/// A watermark can fall between the two records of an update. A row retracted by `-U` therefore
+/// leaves a placeholder until the key's next `+U`. It keeps sessions together and is never emitted.
+/// The `+U` may go to another key or be filtered out, so the placeholder is dropped once the
+/// watermark is one gap past all rows seen before it.
+///
+/// State: the rows and placeholders in [`OrderedGroups`], the [`SessionKeys`] and [`Passed`].
 pub(crate) struct ChangelogSession {
     spec: ChangelogSessionSpec,
     output: SchemaRef,
@@ -58,12 +62,12 @@ pub(crate) struct ChangelogSession {
     counts: Counts,
 }
 
-/// When a group needs attention.
+/// When a group must next be examined.
 #[derive(Clone, Copy)]
 struct Outlook {
     /// The time of its earliest timer.
     due_at: TimestampMs,
-    /// Until when its placeholders count.
+    /// When its placeholders expire.
     awaits_until: Option<TimestampMs>,
 }
 
@@ -80,10 +84,10 @@ struct Listed {
 }
 
 impl ChangelogSession {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where rows cannot be ordered, or divided by the keys.
+    /// `Invalid` if rows cannot be ordered, or divided by the keys.
     pub(crate) fn new(
         spec: &ChangelogSessionSpec,
         node: &OperatorNode,
@@ -134,7 +138,7 @@ impl ChangelogSession {
         }
     }
 
-    /// Updates what follows from the rows of a group that has changed. `key` is its id in `keys`.
+    /// Updates the timers and status of a changed group. `key` is its id in `keys`.
     fn settle(&mut self, id: u32, key: u32) {
         let is_open = !self.rows.group(id).is_empty();
         self.keys.set_open(key, is_open);
@@ -153,8 +157,8 @@ impl ChangelogSession {
         }
     }
 
-    /// Returns the groups to look at, in descending order: in the end also those that have nothing
-    /// but retractions.
+    /// Returns the due groups, in descending order. At the end of input that includes groups with
+    /// only retractions.
     fn take_due(&mut self, passed: TimestampMs) -> Vec<u32> {
         let mut due = self.due.take_due(passed);
         if passed == TimestampMs::MAX {
@@ -174,7 +178,8 @@ impl ChangelogSession {
         due
     }
 
-    /// Returns lines as rows of one kind: a row and its retraction differ in nothing else.
+    /// Returns changelog records with their kind replaced, so that a row and its retraction are
+    /// equal.
     fn as_kind(&self, lines: &RecordBatch, kind: RowKind) -> Result<RecordBatch> {
         let kinds = std::iter::repeat_n(kind.symbol(), lines.num_rows());
         let mut columns = lines.columns().to_vec();
@@ -194,7 +199,7 @@ impl ChangelogSession {
             .map_err(|error| Error::compute("read a change", error))
     }
 
-    /// Keeps placeholders for these lines.
+    /// Stores placeholders for the `-U` records at the indices `befores`.
     fn hold_places(
         &mut self,
         lines: &RecordBatch,
@@ -214,14 +219,14 @@ impl ChangelogSession {
         Ok(())
     }
 
-    /// Notes that a group has got a placeholder.
+    /// Records that a group has got a placeholder.
     fn await_update(&mut self, id: u32, latest: TimestampMs) {
         let until = latest.max(self.passed.for_some()).saturating_add(self.spec.sessions.gap_ms);
         self.outlooks[id as usize].awaits_until = Some(until);
     }
 
-    /// Lists the first `count` rows of a group that stand, and the unmatched retractions before the
-    /// next one.
+    /// Lists the first `count` present rows of a group, and the unmatched retractions before the
+    /// next.
     fn list(&self, id: u32, mut count: usize, listed: &mut Listed) {
         self.rows.group(id).visit(|row| {
             if row.copies > 0 {
@@ -235,7 +240,8 @@ impl ChangelogSession {
         });
     }
 
-    /// Takes the next due groups, and lists about a batch of the rows of their sessions that are over.
+    /// Takes the next due groups, and lists about a batch of the rows of their sessions that are
+    /// over.
     fn list_closing(&mut self, passed: TimestampMs) -> (Vec<u32>, Listed) {
         let (mut ids, mut listed) = (Vec::new(), Listed::default());
         while listed.ids.len() < TARGET_BATCH_ROWS

@@ -95,7 +95,7 @@ impl Timeline {
         }
     }
 
-    /// Tells whether a group has placeholders.
+    /// Returns whether a group has placeholders.
     pub(super) fn has_placeholders(&self, group: u32) -> bool {
         self.placeholders.range(until(group, TimestampMs::MAX)).next().is_some()
     }
@@ -153,7 +153,8 @@ impl Timeline {
         count
     }
 
-    /// Returns an estimate of the bytes that it holds. The nodes of a tree are at least half full.
+    /// Returns an estimate of the memory in use, in bytes. The nodes of a tree are at least half
+    /// full.
     pub(super) fn memory_bytes(&self) -> usize {
         let rows = self.rows.len() * (size_of::<Point>() + size_of::<u32>());
         2 * (rows + self.lasts.len() * size_of::<Point>()) + self.placeholder_bytes

@@ -1,4 +1,4 @@
-//! The session of each row, as columns.
+//! `SessionAssign`: session windows over an append-only stream.
 
 mod row_buffer;
 
@@ -27,13 +27,16 @@ use crate::{Error, Result};
 /// No session.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Keeps the rows of each key until the watermark says that their session is over, and emits them with
-/// its start and end.
+/// Buffers the rows of each key until the watermark closes their session, and emits them with its
+/// start and end.
 ///
-/// A row joins the open sessions of its key that begin or end within the gap, and puts them together. It
-/// is late where it would join one that has fired, or where there is none and its own would be over already.
-/// That is once the watermark has reached its end, and not a millisecond before as with other windows: a row
-/// that comes at the end of a session belongs to it.
+/// A row merges the open sessions of its key that are within the gap. It is late if it would join a
+/// session that has fired, or if it joins none and its own would already be closed. A session
+/// closes when the watermark reaches its end, not a millisecond earlier like other windows, because
+/// a row at exactly its end still belongs to it.
+///
+/// State: the rows in [`HeldRows`], the [`SessionKeys`] and [`Passed`]. Open sessions are rebuilt
+/// from the rows on restore.
 pub(crate) struct SessionAssign {
     spec: SessionAssignSpec,
     output: SchemaRef,
@@ -45,7 +48,7 @@ pub(crate) struct SessionAssign {
     earlier: BTreeMap<(u32, TimestampMs), u32>,
     /// How many sessions have been opened.
     opened: u64,
-    /// When to look at sessions, each of which is there once: it may have become longer by then.
+    /// One timer per session. The session may have grown by the time it fires.
     due: Timers,
     /// Sessions that are being emitted, each with its next row.
     closed: VecDeque<(Span, RowPlace)>,
@@ -64,15 +67,15 @@ struct Session {
     rows: (RowPlace, RowPlace),
     /// How many sessions were opened before it.
     sequence: u64,
-    /// Whether it has become part of another one.
+    /// Whether it was merged into another session.
     is_gone: bool,
 }
 
 impl SessionAssign {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the gap is not positive or rows cannot be divided by the keys.
+    /// `Invalid` if the gap is not positive or rows cannot be divided by the keys.
     pub(crate) fn new(
         spec: &SessionAssignSpec,
         node: &OperatorNode,
@@ -101,7 +104,7 @@ impl SessionAssign {
         })
     }
 
-    /// Puts rows into their sessions. After a restore none of them is late: they were taken before.
+    /// Adds rows to their sessions. Restored rows were accepted before, so they are never late.
     fn add(&mut self, rows: &RecordBatch, is_restored: bool) -> Result<()> {
         let times = milliseconds(rows.column(self.spec.time))?;
         let keys: Vec<ArrayRef> =
@@ -132,8 +135,8 @@ impl SessionAssign {
         Ok(())
     }
 
-    /// Puts a row into the sessions that it touches, which become one, or into a new one unless that is
-    /// over. Returns whether it has found its place.
+    /// Adds a row to the sessions that it touches, merging them, or to a new session unless that
+    /// `is_over`. Returns whether the row was accepted.
     fn join_session(&mut self, group: u32, window: Span, place: RowPlace, is_over: bool) -> bool {
         let Some(last) = self.last_touched(group, window) else {
             if !is_over {
@@ -281,7 +284,7 @@ impl Operator for SessionAssign {
         self.passed.advance(watermark.0);
         self.close(self.passed.for_all());
         self.resume(out)?;
-        // The time of a session's rows to come is the millisecond before its end, at the earliest now.
+        // A future session's rows have the time end - 1 ms, which can equal the current watermark.
         Ok(if watermark == Watermark::MAX {
             watermark
         } else {

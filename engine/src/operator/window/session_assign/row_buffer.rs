@@ -1,4 +1,4 @@
-//! Rows that wait, linked to each other, and go in any order.
+//! Buffered rows, linked into one list per session and released in any order.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,16 @@ use crate::{Error, Result};
 const NAME: &str = "rows";
 const VERSION: u16 = 1;
 
-/// Where a row lies.
+/// The location of a buffered row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RowPlace {
     pub(super) batch: u32,
     pub(super) row: u32,
 }
 
-/// Rows in the batches in which they came. A batch goes with the last of its rows.
+/// Rows in the batches in which they arrived. A batch is dropped with its last row.
+///
+/// State: the keyed delta `rows`, version 1, with the input columns.
 pub(super) struct HeldRows {
     schema: SchemaRef,
     keys: Vec<usize>,
@@ -43,7 +45,7 @@ struct HeldBatch {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
-    /// The row is not there, or not any more.
+    /// The row was dropped or released.
     Gone,
     /// It is the last one of its session.
     Last,
@@ -51,7 +53,7 @@ enum Link {
 }
 
 impl HeldRows {
-    /// Starts without rows.
+    /// Creates an instance without rows.
     pub(super) fn new(schema: SchemaRef, keys: Vec<usize>) -> Self {
         Self {
             schema,
@@ -64,7 +66,7 @@ impl HeldRows {
         }
     }
 
-    /// Takes a batch, of which each row is to be [held](Self::hold) or is not there.
+    /// Adds a batch and returns its number. Only rows passed to [`hold`](Self::hold) are buffered.
     pub(super) fn push(&mut self, rows: &RecordBatch) -> u32 {
         let number = self.next_batch;
         self.next_batch = self.next_batch.wrapping_add(1);
@@ -77,7 +79,7 @@ impl HeldRows {
         number
     }
 
-    /// Holds a row. It may have been [linked](Self::link) to already.
+    /// Marks a row as buffered. It may already be [linked](Self::link).
     pub(super) fn hold(&mut self, place: RowPlace) {
         if let Some(batch) = self.batches.get_mut(&place.batch) {
             batch.held_rows += 1;
@@ -88,7 +90,7 @@ impl HeldRows {
         }
     }
 
-    /// Drops a batch again of which no row is held.
+    /// Drops a batch if none of its rows is buffered.
     pub(super) fn seal(&mut self, batch: u32) {
         if self.batches.get(&batch).is_some_and(|batch| batch.held_rows == 0) {
             self.drop(batch);
@@ -102,7 +104,7 @@ impl HeldRows {
         }
     }
 
-    /// Lets a row follow another one.
+    /// Links `next` after `last`.
     pub(super) fn link(&mut self, last: RowPlace, next: RowPlace) {
         if let Some(batch) = self.batches.get_mut(&last.batch) {
             batch.links[last.row as usize] = Link::Next(next);
@@ -129,7 +131,7 @@ impl HeldRows {
         (batches, places.iter().map(at).collect())
     }
 
-    /// Lets rows go.
+    /// Releases rows.
     pub(super) fn release(&mut self, places: &[RowPlace]) {
         for place in places {
             let Some(batch) = self.batches.get_mut(&place.batch) else { continue };
@@ -143,7 +145,7 @@ impl HeldRows {
         }
     }
 
-    /// Writes which rows have gone since the last time, and those that have come and are still held.
+    /// Writes tombstones for the released rows, and the new rows that are still buffered.
     pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
         let (void, unsaved) = self.slots.take();
         writer.tombstones(NAME, VERSION, &void)?;
@@ -166,7 +168,7 @@ impl HeldRows {
         Ok(())
     }
 
-    /// Reads rows that were held.
+    /// Reads the buffered rows from a checkpoint.
     pub(super) fn read(&self, state: &StateReader) -> Result<Vec<RecordBatch>> {
         let with_schema = |rows: RecordBatch| {
             RecordBatch::try_new(self.schema.clone(), rows.columns().to_vec()).map_err(|error| {
@@ -179,7 +181,7 @@ impl HeldRows {
         state.keyed(NAME, VERSION)?.into_iter().map(with_schema).collect()
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
         self.ledger.bytes() + self.links_bytes
     }

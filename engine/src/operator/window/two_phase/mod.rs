@@ -1,4 +1,4 @@
-//! Splitting window aggregates into a half before and a half after the exchange.
+//! Splits window aggregates into a local phase before the exchange and a final phase after it.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use crate::graph::{
 };
 use crate::{OperatorId, Result, StageId};
 
-/// Splits each window aggregate that gets its rows over an exchange from stages that send to
-/// nobody else, so that rows are aggregated before they cross it.
+/// Converts window aggregates to two phases, so that rows are pre-aggregated before they cross the
+/// exchange. An aggregate is split only if its input stages feed nothing else.
 ///
-/// Left whole are aggregates by processing time; those with DISTINCT or ORDER BY, whose partial
-/// states are as large as the rows; and those that one subtask sends to one other.
+/// Not split are processing-time aggregates; those with `DISTINCT` or `ORDER BY`, whose partial
+/// states are as large as the rows; and those with a single sender and receiver.
 ///
 /// # Errors
-/// `Compute` where an aggregate does not take its arguments.
+/// `Compute` if an aggregate rejects its arguments.
 pub fn split_window_aggregates(graph: &mut JobGraph) -> Result<()> {
     for index in 0..graph.stages.len() {
         let id = graph.stages[index].id;
@@ -82,7 +82,7 @@ fn positions(columns: &[usize], keys: &[usize]) -> Option<Vec<usize>> {
     columns.iter().map(|column| keys.iter().position(|key| key == column)).collect()
 }
 
-/// Returns the id of the half before the exchange, which must be the same in every run.
+/// Returns the id of the local phase, which must be the same in every run.
 fn local_id(operator: OperatorId, number: usize) -> OperatorId {
     OperatorId(operator.0.rotate_left(17) ^ (0x6c6f_6361_6c00_0000 + number as u64))
 }

@@ -1,4 +1,4 @@
-//! Aggregation per window and key.
+//! `WindowAggregate`: aggregation per window and key, in a single phase or as the final phase.
 
 use std::sync::Arc;
 
@@ -23,25 +23,25 @@ use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
 
-/// Aggregates each row once, into its slice, and emits a window when time has passed its end.
-/// Windows are emitted in the order of their ends, each with the groups that have rows. One slice may
-/// belong to millions of windows, so the next window is computed from the slices, and the operator
+/// Aggregates each row once, into its slice, and emits a window when the watermark passes its end.
+/// Windows are emitted in the order of their ends, each with its non-empty groups. One slice can
+/// belong to millions of windows, so the next window is derived from the slices, and the operator
 /// pauses between windows.
 ///
-/// Where windows are of processing time the output has a watermark of its own, in the clock's time,
-/// and that of the input goes no further.
+/// In processing time, the output watermark derives from the clock instead of the input.
+///
+/// State: the [`Slices`], [`Passed`] and, in processing time, the [`WindowClock`].
 pub(crate) struct WindowAggregate {
     window: WindowSpec,
-    /// Whether rows are partial aggregates, of the half before the exchange.
+    /// Whether the input consists of partial aggregates from the local phase.
     merges: bool,
     slices: Slices,
     firing: Option<Firing>,
-    /// Windows whose [time](Span::time) is not above it have fired: a watermark, or where the clock
-    /// has got to.
+    /// Windows whose [time](Span::time) is at or below this watermark have fired.
     passed: Passed,
-    /// The clock, where windows are of processing time.
+    /// The clock, for processing-time windows.
     clock: Option<WindowClock>,
-    /// What the windows took that fired together last, until rows come again or all is flushed.
+    /// The memory used by the last firing. It counts until the next rows or flush.
     fired_bytes: usize,
     late_rows: u64,
     untimed_rows: u64,
@@ -59,11 +59,10 @@ struct Firing {
 }
 
 impl WindowAggregate {
-    /// Makes the operator.
+    /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` where the windows' lengths are; `Compute` where a function does not take its
-    /// arguments.
+    /// `Invalid` for invalid window lengths; `Compute` if a function rejects its arguments.
     pub(crate) fn new(
         spec: &WindowAggregateSpec,
         node: &OperatorNode,
@@ -91,7 +90,7 @@ impl WindowAggregate {
         })
     }
 
-    /// Makes the half after the exchange.
+    /// Creates the final phase of a two-phase aggregate.
     ///
     /// # Errors
     /// As [`new`](Self::new).
@@ -138,8 +137,8 @@ impl WindowAggregate {
         Ok(())
     }
 
-    /// Divides rows of a slice into those that it takes and those that are late, for which all its
-    /// windows have fired.
+    /// Splits the rows of a slice into on-time and late ones. A row is late if all its windows have
+    /// fired.
     fn divide_late(
         &self,
         slice: Span,
@@ -158,7 +157,7 @@ impl WindowAggregate {
         })
     }
 
-    /// Tells for each row of keys whether a window of this time has fired for it.
+    /// Returns for each row of keys whether a window of this time has fired for it.
     fn have_fired(&self, time: TimestampMs, keys: &[ArrayRef], rows: usize) -> Result<Vec<bool>> {
         let mut hashes = vec![0; rows];
         if !keys.is_empty() {
@@ -200,7 +199,7 @@ impl WindowAggregate {
             .zip(self.schema.fields())
             .map(|(column, field)| conform(column, field))
             .collect::<Result<Vec<_>>>()?;
-        // All batches share one that says which window it is.
+        // All batches share the same window columns.
         let of_window = window_columns(&vec![window; groups.min(TARGET_BATCH_ROWS)]);
         for first in (0..groups).step_by(TARGET_BATCH_ROWS) {
             let length = TARGET_BATCH_ROWS.min(groups - first);
@@ -213,8 +212,8 @@ impl WindowAggregate {
         Ok(())
     }
 
-    /// Leaves out the groups for which the window has fired before a restore put them together with
-    /// others for which it had not.
+    /// Removes the groups for which the window had already fired before a restore merged them with
+    /// other key groups.
     fn unfired(
         &self,
         window: Span,
@@ -257,7 +256,7 @@ fn cut(window: WindowSpec) -> Option<Window> {
     }
 }
 
-/// Refuses rows that are taken back.
+/// Returns the rows of a batch, and fails if it contains retractions.
 pub(crate) fn insertions(batch: Batch) -> Result<RecordBatch> {
     let (rows, weights) = batch.into_parts();
     if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {

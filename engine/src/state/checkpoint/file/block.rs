@@ -1,5 +1,7 @@
-//! The rows of one block: an Arrow IPC stream (LZ4) in which the columns are all null that are not worth compressing,
-//! and where there are any, a plain one of these.
+//! Encodes one block of a state file as up to two Arrow IPC streams.
+//!
+//! The first is compressed with LZ4 and has a NULL placeholder for each column that is not worth
+//! compressing. If there are such columns, a second, uncompressed stream contains them.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -18,9 +20,10 @@ use crate::state::checkpoint::narrow::{is_narrowed, map_columns, narrow, widen};
 
 type Result<T> = std::result::Result<T, ArrowError>;
 
-/// What the field of a column says that is left to the second stream. Before version 3 these were the narrowed ones.
+/// Field metadata that marks a placeholder. Before version 3, the placeholders were the narrowed
+/// columns.
 const PLAIN: &str = "block.plain";
-/// So many bytes of a column are compressed to see what that is worth.
+/// The size of the sample from which a column's compressibility is estimated.
 const SAMPLE_BYTES: usize = 2048;
 
 pub(super) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
@@ -40,7 +43,7 @@ pub(super) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
     if !plain.is_empty() {
         let (fields, columns): (Vec<_>, _) = plain.into_iter().unzip();
         let plain = record_batch(Arc::new(Schema::new(fields)), columns, rows.num_rows())?;
-        // With room for the description and the padding of each column.
+        // Leaves room for the metadata and padding of each column.
         block.reserve_exact(row_bytes(&plain) + 1024 * plain.num_columns());
         write_stream(&plain, None, &mut block)?;
     }
@@ -49,7 +52,8 @@ pub(super) fn encode(rows: &RecordBatch) -> Result<Vec<u8>> {
     Ok(block)
 }
 
-/// Guesses whether LZ4 halves a column. Where it finds little it is slowest, and takes longer than writing the rest.
+/// Estimates whether LZ4 halves a column. On incompressible data it is slowest, and takes longer
+/// than writing the data uncompressed.
 fn shrinks(column: &ArrayRef) -> bool {
     let data = column.to_data();
     let largest = data.buffers().iter().max_by_key(|buffer| buffer.len());

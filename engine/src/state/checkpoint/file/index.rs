@@ -5,16 +5,16 @@ use crate::hash::HASH_VERSION;
 use crate::state::StateKind;
 use crate::{OperatorId, Result};
 
-/// One block and what is in it.
+/// The index entry of one block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) operator: OperatorId,
     pub(super) table: String,
     pub(super) version: u16,
     pub(super) kind: StateKind,
-    /// The key groups, rising, with their numbers of rows; `None` for a list.
+    /// The key groups in ascending order, with their row counts; `None` for a list.
     pub(super) groups: Option<Vec<(u16, u32)>>,
-    /// From the end of the index.
+    /// Relative to the end of the index.
     pub(super) offset: u64,
     pub(super) length: u64,
     pub(super) checksum: u32,
@@ -42,7 +42,7 @@ pub(super) fn encode(entries: &[Entry]) -> Vec<u8> {
     file
 }
 
-/// What the header says of the index.
+/// The length and checksum of the index.
 pub(super) struct Header {
     pub(super) index_bytes: usize,
     checksum: u32,
@@ -133,7 +133,7 @@ impl Entry {
     }
 }
 
-/// Reads numbers off the front of bytes.
+/// A cursor that reads little-endian integers.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {

@@ -1,4 +1,4 @@
-//! State files: a part of what the tasks of one worker keep.
+//! The format of state files. A file holds state tables of the tasks of one worker.
 //!
 //! ```text
 //! header   magic "RNSTATE1", format version u16, hash version u16, feature bits u32,
@@ -8,11 +8,11 @@
 //! blocks   one batch each, as Arrow IPC
 //! ```
 //!
-//! All numbers are little-endian. Nothing is decoded before its checksum has been compared.
+//! All integers are little-endian. Nothing is decoded before its checksum is verified.
 //!
-//! A block has rows of one subtask, and is read only by those who take some of its key groups over. Its rows stay in the
-//! order in which they were written: sorting them would cost every checkpoint what it saves the rare restore at a higher
-//! parallelism.
+//! A block has rows of one subtask, and is read only by subtasks that own some of its key groups.
+//! Its rows stay in the order of writing: sorting them would slow every checkpoint to speed up the
+//! rare restore at a higher parallelism.
 
 mod block;
 mod index;
@@ -23,9 +23,9 @@ pub use read::{Selection, decode, read};
 pub use write::encode;
 
 const MAGIC: [u8; 8] = *b"RNSTATE1";
-/// In those before, which are still read, rows are in the order of their key groups.
+/// In earlier versions, which are still readable, the rows of a block are sorted by key group.
 const FORMAT_VERSION: u16 = 3;
-/// The last column of a block whose rows are not in that order.
+/// The last column of a block whose rows are not sorted by key group.
 const KEY_GROUP: &str = "$key_group";
 const HEADER_BYTES: usize = 28;
 

@@ -1,4 +1,4 @@
-//! Reads state files, and of them only what is asked for.
+//! Reads selected parts of state files.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,10 +14,10 @@ use super::{HEADER_BYTES, KEY_GROUP, block};
 use crate::state::StateTable;
 use crate::{Error, OperatorId, Result};
 
-/// What is read first, in the hope that it holds the whole index.
+/// The size of the first read, which usually covers the whole index.
 const FIRST_BYTES: u64 = 64 * 1024;
 
-/// Which state is wanted: key groups by operator. Lists of a wanted operator always are.
+/// The state to read: key groups by operator. The lists of a selected operator are always read.
 #[derive(Debug, Clone, Default)]
 pub struct Selection {
     operators: BTreeMap<OperatorId, Vec<Range<u16>>>,
@@ -25,7 +25,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Wants everything.
+    /// Selects all state.
     #[must_use]
     pub fn all() -> Self {
         Self { is_all: true, ..Self::default() }
@@ -49,10 +49,10 @@ impl Selection {
     }
 }
 
-/// Reads the wanted rows of a file that is in memory. Tables may come in several pieces.
+/// Decodes the selected rows of a file in memory. A table may be returned in several pieces.
 ///
 /// # Errors
-/// `Restore` where the file is damaged or of another version; `what` names it.
+/// `Restore`, naming the file as `what`, if it is corrupt or has an unsupported version.
 pub fn decode(
     what: &str,
     file: &Bytes,
@@ -72,10 +72,11 @@ pub fn decode(
     wanted.map(|entry| table(entry).map_err(refused)).collect()
 }
 
-/// Reads the wanted rows of a file of `size` bytes in a store, without fetching blocks that have none.
+/// Reads the selected rows of a stored file of `size` bytes, fetching only the blocks that have
+/// some.
 ///
 /// # Errors
-/// `Storage` where the store fails; `Restore` where the file is damaged or of another version.
+/// `Storage` if the store fails; `Restore` if the file is corrupt or has an unsupported version.
 pub async fn read(
     store: &dyn ObjectStore,
     path: &Path,
@@ -130,7 +131,8 @@ fn decode_table(
     Ok((operator, wanted.map_err(|error| error.to_string())?))
 }
 
-/// Returns the key group of each row of a block: they are its last column, or else as the index counts them.
+/// Returns the key group of each row of a block: from its last column if present, and otherwise
+/// from the counts in the index.
 fn take_key_groups(rows: &mut RecordBatch, counts: &[(u16, u32)]) -> Vec<u16> {
     // A user's column may have the name, but no SQL type is a UInt16.
     let last = rows.schema_ref().fields().last();

@@ -12,18 +12,18 @@ use crate::state::StateTable;
 use crate::state::table::columns::with_column;
 use crate::{Error, OperatorId, Result};
 
-/// Rows of a block at most.
+/// The maximum number of rows in a block.
 const BLOCK_ROWS: usize = 64 * 1024;
-/// What the rows of a block may take, in bytes, unless one does alone: several copies of them are
-/// made on their way into the file.
+/// The maximum size of a block, unless a single row is larger. Encoding copies the rows several
+/// times.
 const BLOCK_BYTES: usize = 4 << 20;
 
-/// Writes tables into one file, which comes in pieces: putting it together would take it twice.
-/// Tables of the same name, from several subtasks, stay apart.
+/// Encodes tables as one file, returned in chunks because concatenating them would double the
+/// memory. Tables of the same name from different subtasks stay separate.
 ///
 /// # Errors
-/// `Compute` where Arrow cannot encode the rows; `Internal` where a table has not one key group
-/// for every row or a name of more than 64 KiB.
+/// `Compute` if Arrow cannot encode the rows; `Internal` if a table does not have one key group per
+/// row, or has a name longer than 64 KiB.
 pub fn encode<'a>(
     tables: impl IntoIterator<Item = (OperatorId, &'a StateTable)>,
 ) -> Result<Vec<Bytes>> {
@@ -52,7 +52,7 @@ fn write_table(
         let message = format!("{groups} key groups for {num_rows} rows of state table {name}");
         return Err(Error::Internal(message));
     }
-    // As if all rows were alike.
+    // Assumes rows of equal size.
     let row_bytes = (row_bytes(&table.rows) / num_rows.max(1)).max(1);
     let block_rows = (BLOCK_BYTES / row_bytes).clamp(1, BLOCK_ROWS);
     for start in (0..num_rows).step_by(block_rows) {
@@ -78,7 +78,7 @@ fn write_table(
     Ok(())
 }
 
-/// Returns the key groups that occur, rising, each with how often.
+/// Returns the distinct key groups in ascending order, with their row counts.
 fn counts(groups: &[u16]) -> Vec<(u16, u32)> {
     let mut counts = vec![0; groups.iter().max().map_or(0, |last| usize::from(*last) + 1)];
     for group in groups {

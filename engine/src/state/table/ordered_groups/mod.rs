@@ -1,4 +1,4 @@
-//! The rows of each key in their order: what Top-N and OVER keep.
+//! The sorted rows of each key: the state of Top-N, `OVER` and changelog sessions.
 
 mod row_format;
 
@@ -27,23 +27,25 @@ const NAME: &str = "rows";
 const VERSION: u16 = 1;
 const COPIES: &str = "__copies";
 
-/// How rows are divided into groups and ordered within them.
+/// How rows are partitioned into groups and sorted within them.
 pub(crate) struct Order<'a> {
     pub(crate) keys: &'a [usize],
     pub(crate) by: &'a [SortKey],
-    /// Whether it counts who is alike in what rows are ordered by.
+    /// Whether peers (rows with equal sort keys) must be identifiable.
     pub(crate) has_peers: bool,
 }
 
-/// Rows of groups, as bytes in their order. Those that are alike in what they are ordered by are ordered
-/// by their other columns, so that it makes no difference in which order they come.
+/// The rows of each group, encoded and sorted. Ties are broken by the remaining columns, so the
+/// order does not depend on arrival.
+///
+/// State: the keyed delta `rows`, version 1. Columns: those of the input, then the multiplicity.
 pub(crate) struct OrderedGroups {
     keys: Vec<usize>,
     schema: SchemaRef,
     format: RowFormat,
     table: KeyedTable,
     groups: Pages<RankedRows>,
-    /// What the groups hold beside `bytes` and themselves.
+    /// The heap memory of `groups`, excluding `bytes`.
     groups_bytes: usize,
     bytes: RowBytes,
     key_group_count: u16,
@@ -53,11 +55,10 @@ pub(crate) struct OrderedGroups {
 }
 
 impl OrderedGroups {
-    /// Starts without rows of a schema. `expires` tells whether groups may be dropped that are not used
-    /// for long.
+    /// Creates an empty set of groups, which expire if unused for `ttl`.
     ///
     /// # Errors
-    /// `Invalid` where rows cannot be ordered.
+    /// `Invalid` if a column type cannot be ordered.
     pub(crate) fn new(
         order: &Order<'_>,
         schema: &SchemaRef,
@@ -82,7 +83,7 @@ impl OrderedGroups {
         })
     }
 
-    /// Encodes the rows of a batch and returns the groups that they are of.
+    /// Encodes the rows of a batch and returns the group of each.
     pub(crate) fn find(&mut self, rows: &RecordBatch, now: TimestampMs) -> Result<Vec<u32>> {
         let ids = self.intern(rows)?;
         self.table.renew(&ids, now);
@@ -90,8 +91,8 @@ impl OrderedGroups {
         Ok(ids)
     }
 
-    /// Does so with rows that may be among the first `count` of their group, and leaves others out: most
-    /// are told by what they are ordered by.
+    /// Like [`find`](Self::find), but skips rows that cannot be among the first `count` of their
+    /// group. The sort key alone decides that for most rows.
     pub(crate) fn find_first(
         &mut self,
         rows: &RecordBatch,
@@ -121,7 +122,7 @@ impl OrderedGroups {
         Ok(found)
     }
 
-    /// Leaves out those of some rows that come behind `count` others of them in their group.
+    /// Drops those of `rows` that sort after `count` others of the same group in this batch.
     fn first_of_batch(&self, mut rows: Vec<u32>, ids: &[u32], count: usize) -> Vec<u32> {
         let id_and_row = |row: &u32| u64::from(ids[*row as usize]) << 32 | u64::from(*row);
         let mut by_group: Vec<u64> = rows.iter().map(id_and_row).collect();
@@ -151,7 +152,7 @@ impl OrderedGroups {
         Ok(ids)
     }
 
-    /// Returns a bound that the ids of all groups are below.
+    /// Returns an exclusive upper bound on the group ids.
     pub(crate) fn bound(&self) -> usize {
         self.table.id_bound()
     }
@@ -167,19 +168,19 @@ impl OrderedGroups {
         self.bytes.get(place)
     }
 
-    /// Returns the bytes that rows have in common that are alike in what they are ordered by.
+    /// Returns the encoded sort key of a row, which it shares with its peers.
     pub(crate) fn order_of(&self, place: Place) -> &[u8] {
         self.format.order_of(self.bytes.get(place))
     }
 
-    /// Tells whether a row of the last batch would come behind `count` others.
+    /// Returns whether a row of the last batch would sort after `count` others.
     pub(crate) fn is_beyond(&mut self, id: u32, row: usize, count: i64) -> bool {
         let group = &self.groups[id as usize];
         group.len() >= count && group.is_behind(&self.bytes, self.format.row(row, &mut self.buffer))
     }
 
-    /// Adds so many copies of a row of the last batch to its group, or takes them away. Returns the
-    /// row with the copies that it has then, or `None` for the retraction of an expired row.
+    /// Adds `copies`, which may be negative, of a row of the last batch to its group. Returns the
+    /// row with its new multiplicity, or `None` for the retraction of an expired row.
     pub(crate) fn add(&mut self, id: u32, row: usize, copies: i32) -> Option<RankedRow> {
         self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
@@ -216,7 +217,7 @@ impl OrderedGroups {
         self.groups[id as usize].around(&self.bytes, self.bytes.get(place))
     }
 
-    /// Takes away one copy of the last row of a group.
+    /// Removes one copy of the last row of a group.
     pub(crate) fn pop(&mut self, id: u32) {
         self.table.mark(&[id]);
         let group = &mut self.groups[id as usize];
@@ -225,15 +226,15 @@ impl OrderedGroups {
         self.groups_bytes += group.memory_bytes();
     }
 
-    /// Makes a batch of rows, given the group of each.
+    /// Decodes rows into a batch; `ids` has the group of each.
     pub(crate) fn decode(&self, ids: &[u32], places: &[Place]) -> Result<RecordBatch> {
         work::count(places.len());
         let rows = places.iter().map(|place| self.bytes.get(*place));
         self.format.decode(&self.table.keys(ids)?, rows, ids.len())
     }
 
-    /// Forgets those of these groups that have no rows, and the bytes of rows that are gone. Places mean
-    /// other rows after that.
+    /// Frees those of `ids` that are empty, and may compact the arena, which invalidates all
+    /// locations.
     pub(crate) fn tidy(&mut self, ids: impl Iterator<Item = u32>) {
         for id in ids {
             if self.groups[id as usize].is_empty() {
@@ -245,12 +246,12 @@ impl OrderedGroups {
         }
     }
 
-    /// Returns when to look for old groups.
+    /// Returns the time of the next TTL sweep.
     pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
         self.table.next_sweep()
     }
 
-    /// Drops groups that were not used for long, where it is time to look for them.
+    /// Drops the groups that have expired by `now`.
     pub(crate) fn sweep(&mut self, now: TimestampMs) {
         let old = self.table.expired(now);
         self.remove(old);
@@ -271,12 +272,12 @@ impl OrderedGroups {
         self.tidy(old.into_iter());
     }
 
-    /// Takes a snapshot that has no rows.
+    /// Takes an empty snapshot, deleting all saved rows.
     pub(crate) fn write_nothing(&mut self, writer: &mut StateWriter) -> Result<()> {
         self.table.save_nothing(writer)
     }
 
-    /// Writes the rows of groups that have changed, with their copies.
+    /// Writes the rows of the groups that have changed.
     pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
         let (mut ids, mut places, mut copies) = (Vec::new(), Vec::new(), Vec::new());
         let live = self.table.take_changes(writer)?;
@@ -310,7 +311,7 @@ impl OrderedGroups {
         self.table.save(ids, rows, self.table.key_groups(ids, self.key_group_count), writer)
     }
 
-    /// Takes rows back; returns the groups that have some.
+    /// Restores the rows, and returns the non-empty groups.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<Vec<u32>> {
         let misfit = |reason: String| Error::Restore { what: "ordered rows".to_owned(), reason };
         let mut groups = Vec::new();
@@ -337,7 +338,7 @@ impl OrderedGroups {
         Ok(groups)
     }
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.table.memory_bytes()
             + self.groups.memory_bytes()

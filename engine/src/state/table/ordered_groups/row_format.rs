@@ -1,4 +1,4 @@
-//! Rows as bytes that compare as the rows are ordered.
+//! Encodes rows as bytes that compare in sort order.
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::compute::SortOptions;
@@ -9,8 +9,8 @@ use crate::batch::columns::conform;
 use crate::batch::record_batch;
 use crate::{Error, Result};
 
-/// Encodes the rows of a group: first what they are ordered by, then their other columns. Keys are not
-/// in it, since all rows of a group have the same.
+/// Encodes the rows of a group: first the sort key, then the other columns. The group key is
+/// omitted because all rows share it.
 pub(super) struct RowFormat {
     schema: SchemaRef,
     /// Where each column is, in the order of the schema.
@@ -20,19 +20,18 @@ pub(super) struct RowFormat {
     converter: RowConverter,
     rows: Rows,
     order: OrderFormat,
-    /// Whether it counts who is alike in what rows are ordered by. How many bytes that takes stands behind
-    /// each row then.
+    /// Whether peers must be identifiable. If so, each row ends with the length of its sort key.
     has_peers: bool,
 }
 
-/// What rows are ordered by, as bytes with which their own begin.
+/// Encodes only the sort key, which is a prefix of the full encoding.
 struct OrderFormat {
     columns: Vec<usize>,
     converter: RowConverter,
     rows: Rows,
 }
 
-/// Bytes of a length.
+/// An encoded length.
 type Length = [u8; 4];
 
 #[derive(Debug, Clone, Copy)]
@@ -44,10 +43,10 @@ enum Source {
 }
 
 impl RowFormat {
-    /// Prepares for rows of a schema.
+    /// Creates the format for `schema`.
     ///
     /// # Errors
-    /// `Invalid` where a column's type has no order.
+    /// `Invalid` if a column's type has no order.
     pub(super) fn new(order: &super::Order<'_>, schema: &SchemaRef) -> Result<Self> {
         let field = |column: usize, options| {
             SortField::new_with_options(schema.field(column).data_type().clone(), options)
@@ -96,8 +95,8 @@ impl RowFormat {
         Ok(Self { schema, sources, encoded, converter: whole, rows, order, has_peers })
     }
 
-    /// Encodes what the rows of a batch are ordered by, for [`order`](Self::order). Returns whether that
-    /// is anything.
+    /// Encodes the sort keys of a batch for [`order`](Self::order). Returns false if there is no
+    /// sort key.
     pub(super) fn encode_order(&mut self, batch: &RecordBatch) -> Result<bool> {
         let OrderFormat { columns, converter, rows } = &mut self.order;
         if columns.is_empty() {
@@ -110,7 +109,7 @@ impl RowFormat {
         Ok(true)
     }
 
-    /// Returns what a row of the batch is ordered by.
+    /// Returns the encoded sort key of a row of the batch.
     #[inline]
     pub(super) fn order(&self, row: usize) -> &[u8] {
         self.order.rows.row(row).data()
@@ -144,8 +143,7 @@ impl RowFormat {
         buffer
     }
 
-    /// Returns the bytes that rows have in common that are alike in what they are ordered by, where
-    /// that counts.
+    /// Returns the sort-key prefix of an encoded row, or the whole row if peers are not tracked.
     pub(super) fn order_of<'a>(&self, row: &'a [u8]) -> &'a [u8] {
         match row.split_last_chunk::<{ size_of::<Length>() }>() {
             Some((row, length)) if self.has_peers => &row[..u32::from_le_bytes(*length) as usize],
@@ -153,7 +151,7 @@ impl RowFormat {
         }
     }
 
-    /// Makes a batch of encoded rows, given the keys of their groups.
+    /// Creates a batch of encoded rows, given the keys of their groups.
     pub(super) fn decode<'a>(
         &self,
         keys: &[ArrayRef],
@@ -177,7 +175,8 @@ impl RowFormat {
     }
 }
 
-/// Tells whether groups give back a key as it was: they do not tell zeros by their sign.
+/// Returns whether a group table returns keys of this type unchanged. It normalises the sign of
+/// zero.
 fn is_kept_by_groups(data_type: &DataType) -> bool {
     !data_type.is_nested() && !data_type.is_floating()
 }

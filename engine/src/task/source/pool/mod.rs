@@ -1,8 +1,8 @@
-//! Splits that the subtasks of a source share: whoever is free takes the next piece.
+//! Splits shared by the subtasks of a source: any free subtask takes the next piece.
 //!
-//! The watermark of each is the least over all pieces that are being read and the splits of which a part
-//! is still to be taken; such a split counts with the highest watermark of what has been read of it.
-//! So no row is late that would not be if one reader read the split from its beginning to its end.
+//! Each subtask's watermark is the minimum over all pieces being read and all splits with an
+//! untaken part. Such a split counts with the highest watermark read from it so far. No row is
+//! therefore late that would be on time if a single reader read the split from start to end.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,19 +24,19 @@ use crate::task::{TaskId, TaskSplits};
 use crate::time::TimestampMs;
 use crate::{Epoch, Error, Result};
 
-/// What the pieces take together that are read at the same time.
+/// The maximum total size of the pieces that are read concurrently.
 const PIECES_BYTES_MAX: usize = 128 << 20;
 
 /// The splits of a source that its subtasks in this process share.
 #[derive(Debug)]
 pub struct SplitPool {
     source: Arc<dyn Divisible>,
-    /// Finds splits that are added, where the source has no end.
+    /// Discovers new splits, if the source is unbounded.
     watch: Option<Arc<dyn Watch>>,
     readers: usize,
     reading: Reading,
-    /// Says that time may be further, to subtasks that have nothing to read: they have to say so, too.
-    /// None of them is idle, or the rows would be late that it takes next.
+    /// Tells subtasks with nothing to read that the watermark may have advanced, since they must
+    /// forward it too. They cannot be idle, or the next rows that they take would be late.
     progress: watch::Sender<()>,
     state: Mutex<State>,
 }
@@ -44,32 +44,32 @@ pub struct SplitPool {
 /// How the splits of a pool are read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reading {
-    /// Side by side, those that are behind in event time first; else one after the other.
+    /// Whether splits are interleaved, lowest watermark first, instead of read in sequence.
     pub(crate) by_time: bool,
-    /// Each by one subtask, from its beginning to its end, so that its rows keep their order.
+    /// Whether each split is read by a single subtask, so that its rows keep their order.
     pub(crate) in_order: bool,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The latest barrier that any subtask has passed while there was something to take.
+    /// The latest checkpoint that any subtask has reached while there were untaken splits.
     epoch: Epoch,
-    /// Those that have not ended, by their numbers.
+    /// The unfinished splits.
     splits: Indexed<SharedSplit, SharedIndex>,
     /// The highest watermark of splits that have ended, and the id of that split if it is known.
     reached: (TimestampMs, Option<Arc<str>>),
-    /// What comes of looking for splits that are added, while that is under way.
+    /// The pending discovery of new splits.
     look: Option<Step>,
     has_looked: bool,
-    /// What it failed with.
+    /// The error of the last discovery.
     failed: Option<Error>,
 }
 
-/// Something that several subtasks wait for. Each of them drives it on, so that none that has no
-/// time for it holds the others up.
+/// A future that several subtasks await. Any of them can drive it, so a busy subtask does not stall
+/// the others.
 pub(crate) type Step = Shared<BoxFuture<'static, ()>>;
 
-/// Names a piece that is being read: the number of its split, and its own.
+/// Identifies a piece that is being read: the key of its split and its own number.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PieceKey(usize, usize);
 
@@ -80,17 +80,17 @@ pub(crate) struct SharedPiece {
     pub(crate) reader: Box<dyn SplitReader>,
 }
 
-/// What there is for a subtask that asks for a piece.
+/// The result of asking a pool for a piece.
 pub(crate) enum Taken {
     Piece(SharedPiece),
-    /// The piece is still being made. Then somebody may take it.
+    /// The piece is still being cut. Ask again when this future completes.
     Cut(Step),
     Nothing,
 }
 
-/// Decides how the subtasks of sources that are in this process read what has been dealt to them:
-/// together where their splits can be cut and nobody sees the order of the rows, and where splits
-/// are added.
+/// Decides how the local subtasks of each source read their assigned splits. They share a
+/// [`SplitPool`] if the splits can be cut into pieces and row order is not observable, or if the
+/// source discovers new splits.
 ///
 /// # Errors
 /// As [`source_of`].
@@ -194,33 +194,33 @@ impl SplitPool {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns what tells a subtask that time may be further.
+    /// Subscribes to notifications that the watermark may have advanced.
     pub(crate) fn progress(&self) -> watch::Receiver<()> {
         self.progress.subscribe()
     }
 
-    /// Returns how many pieces a subtask should read at the same time at most.
+    /// Returns the maximum number of pieces that a subtask reads concurrently.
     pub(crate) fn pieces_max(&self) -> usize {
         self.pieces_max_of(self.lock().splits.len())
     }
 
     fn pieces_max_of(&self, splits: usize) -> usize {
-        // All must be read side by side, and each reader has one more to choose from.
+        // All splits must be read concurrently, and each reader needs a second to choose from.
         if self.reading.by_time { splits.div_ceil(self.readers).max(2) } else { 1 }
     }
 
-    /// Returns the size of pieces where there are so many splits.
+    /// Returns the size of pieces, given the number of splits.
     fn piece_size(&self, splits: usize) -> PieceSize {
         let bytes_max = PIECES_BYTES_MAX / (self.pieces_max_of(splits) * self.readers);
         let bytes = *PieceSize::BYTES.start()..=bytes_max.min(*PieceSize::BYTES.end());
         PieceSize { readers: self.readers, bytes }
     }
 
-    /// Returns what is done once there may be more to take, `None` where no splits are added.
+    /// Returns a future that completes when there may be new splits; `None` for a bounded source.
     pub(crate) fn look(self: &Arc<Self>) -> Option<Step> {
         let watch = self.watch.as_ref()?;
         let look = || {
-            // The pool holds what is returned.
+            // A weak reference, because the pool owns the returned future.
             let (pool, watch) = (Arc::downgrade(self), Arc::clone(watch));
             let look = async move {
                 let found = watch.look().await;
@@ -233,14 +233,14 @@ impl SplitPool {
         Some(self.lock().look.get_or_insert_with(look).clone())
     }
 
-    /// Returns the next piece for a `reader`, a subtask that has passed the barrier of `epoch` and
-    /// reads pieces of `own` watermark and above, where that is further.
+    /// Returns the next piece for `reader`, which has reached checkpoint `epoch`. If `own` is
+    /// given, only a split with a lower watermark qualifies.
     ///
-    /// The first that passes a barrier saves what nobody has taken. Until the others have passed it
-    /// they take nothing, or it would be saved twice.
+    /// The first subtask at a barrier saves the untaken parts. The others take nothing until they
+    /// reach it too, or those parts would be saved twice.
     ///
     /// # Errors
-    /// What making the piece failed with, or looking for splits.
+    /// Errors from cutting a piece or discovering splits.
     pub(crate) fn take(
         self: &Arc<Self>,
         reader: usize,
@@ -265,7 +265,7 @@ impl SplitPool {
         taken.unwrap_or(Ok(Taken::Nothing))
     }
 
-    /// Takes the next piece of a split, or begins to make it.
+    /// Takes the next piece of a split, or starts to cut it.
     fn take_from(
         self: &Arc<Self>,
         key: usize,
@@ -285,13 +285,13 @@ impl SplitPool {
         Ok(Taken::Piece(SharedPiece { key, state, reader }))
     }
 
-    /// Makes the next piece of a split.
+    /// Cuts the next piece of a split.
     fn cut(self: &Arc<Self>, key: usize, split: &mut SharedSplit, size: PieceSize) -> Step {
         let source = Arc::clone(&self.source);
         let rest =
             Split { id: split.id.to_string(), position: split.rest.clone().unwrap_or_default() };
         let pieces = split.pieces.take();
-        // The pool holds what is returned.
+        // A weak reference, because the pool owns the returned future.
         let pool = Arc::downgrade(self);
         let cut = async move {
             let cut = next_piece(&*source, &rest, size, pieces).await;
@@ -302,7 +302,7 @@ impl SplitPool {
         cut.boxed().shared()
     }
 
-    /// Learns the watermark of rows that were read of a piece.
+    /// Records the watermark of rows read from a piece.
     pub(crate) fn rise(&self, key: PieceKey, watermark: TimestampMs) {
         self.lock().splits.update(key.0, |split| {
             split.watermark = split.watermark.max(watermark);
@@ -319,40 +319,41 @@ impl SplitPool {
         }
     }
 
-    /// Learns that a piece has been read to its end. Returns its split's watermark if that has
-    /// ended with it.
+    /// Records that a piece is finished. Returns the watermark of its split if that is finished
+    /// too.
     pub(crate) fn end_piece(&self, key: PieceKey) -> Option<TimestampMs> {
         let ended = self.lock().end_piece(key);
         self.tell_progress();
         ended
     }
 
-    /// Returns the minimum watermark of the unfinished splits, whichever subtask reads them, and the id
-    /// of that split. A subtask that has had nothing to read does not hold the watermark back.
+    /// Returns the minimum watermark of the unfinished splits, whichever subtask reads them, and
+    /// the id of that split. A subtask that has had nothing to read does not hold the watermark
+    /// back.
     pub(crate) fn watermark(&self) -> Option<(TimestampMs, Arc<str>)> {
         let state = self.lock();
         let (watermark, key) = *state.splits.index().by_watermark.first()?;
         Some((watermark, Arc::clone(&state.splits.get(key)?.id)))
     }
 
-    /// Returns the highest watermark of splits that have ended, where others may be added: without
-    /// one that is being read, time is as far.
+    /// For an unbounded source, returns the highest watermark of the finished splits. It is the
+    /// pool's watermark while no split is being read.
     pub(crate) fn reached(&self) -> Option<(TimestampMs, Option<Arc<str>>)> {
         self.watch.as_ref().map(|_| self.lock().reached.clone())
     }
 
-    /// Tells whether all has been taken and nothing is added.
+    /// Returns whether the source is bounded and every piece has been taken.
     pub(crate) fn has_ended(&self) -> bool {
         self.watch.is_none() && self.lock().splits.index().untaken_splits == 0
     }
 
-    /// Tells whether all has been read and there will be more: nobody knows when.
+    /// Returns whether an unbounded source has no unfinished splits.
     pub(crate) fn is_idle(&self) -> bool {
         let state = self.lock();
         self.watch.is_some() && state.has_looked && state.splits.is_empty()
     }
 
-    /// Learns that a subtask passes a barrier. Returns what nobody has taken, to the first one.
+    /// Records that a subtask has reached a barrier. The first one gets the untaken parts to save.
     pub(crate) fn pass(&self, epoch: Epoch) -> Vec<SplitState> {
         let mut state = self.lock();
         if epoch <= state.epoch {
@@ -374,8 +375,7 @@ impl SplitPool {
     }
 }
 
-/// Makes the next piece of a split, which begins at `rest` and has been opened where there are
-/// `pieces`.
+/// Cuts the next piece of a split, opening it at `rest` unless `pieces` is given.
 async fn next_piece(
     source: &dyn Divisible,
     rest: &Split,
