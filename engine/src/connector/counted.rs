@@ -1,9 +1,6 @@
 //! What the generating sources share: the numbers of their rows, cut into splits, and a pace.
 
-use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::ops::Range;
-use std::str::FromStr;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -194,21 +191,6 @@ impl Counter {
             pace.time_of(last.min(self.end - 1))
         })
     }
-}
-
-/// Reads an option such as a number.
-pub(super) fn option<T: FromStr>(
-    options: &BTreeMap<String, String>,
-    key: &str,
-    expected: &str,
-) -> Result<Option<T>> {
-    let Some(text) = options.get(key) else { return Ok(None) };
-    text.trim().parse().map(Some).map_err(|_| wrong_option(key, text, expected))
-}
-
-/// Complains about an option's value.
-pub(super) fn wrong_option(key: &str, found: impl Display, expected: &str) -> Error {
-    Error::Invalid(format!("option '{key}' = '{found}': expected {expected}"))
 }
 
 #[cfg(test)]

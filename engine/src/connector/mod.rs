@@ -10,6 +10,7 @@ mod counted;
 pub mod datagen;
 pub mod filesystem;
 pub mod nexmark;
+mod options;
 mod position_version;
 pub mod print;
 mod random;
@@ -26,8 +27,10 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 
+pub use options::{OptionError, OptionSubject};
 pub use registry::{
     ConnectorInfo, awaits_watermark, comes_once, describe, enforces, names, overlap, sink, source,
+    validate,
 };
 
 use crate::batch::Batch;

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 
 use super::{CommitId, Committable, Sink, SinkWriter};
 use crate::batch::Batch;
+use crate::connector::options::{OptionError, OptionResult, check_keys};
 use crate::time::Watermark;
 use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};
 
@@ -54,16 +55,23 @@ impl PrintSink {
     /// # Errors
     /// `Invalid` where an option is unknown or wrong.
     pub fn new(options: &BTreeMap<String, String>, upsert_key: Option<Vec<usize>>) -> Result<Self> {
-        let (lines, is_terminal): (Lines, bool) =
-            match options.get("standard-error").map(String::as_str) {
-                None | Some("false") => (Arc::new(Mutex::new(stdout())), stdout().is_terminal()),
-                Some("true") => (Arc::new(Mutex::new(stderr())), true),
-                Some(other) => {
-                    return Err(Error::Invalid(format!(
-                        "option 'standard-error' = '{other}': expected true or false"
-                    )));
-                }
-            };
+        Ok(Self::from_options(options, upsert_key)?)
+    }
+
+    pub(super) fn from_options(
+        options: &BTreeMap<String, String>,
+        upsert_key: Option<Vec<usize>>,
+    ) -> OptionResult<Self> {
+        let (lines, is_terminal): (Lines, bool) = match options
+            .get("standard-error")
+            .map(String::as_str)
+        {
+            None | Some("false") => (Arc::new(Mutex::new(stdout())), stdout().is_terminal()),
+            Some("true") => (Arc::new(Mutex::new(stderr())), true),
+            Some(other) => {
+                return Err(OptionError::invalid_value("standard-error", other, "true or false"));
+            }
+        };
         let start = if is_terminal && stderr().is_terminal() { CLEAR_LINE } else { "" };
         Ok(Self { start, ..Self::with_lines(options, upsert_key, lines)? })
     }
@@ -77,12 +85,7 @@ impl PrintSink {
         upsert_key: Option<Vec<usize>>,
         lines: Lines,
     ) -> Result<Self> {
-        if let Some(unknown) = options.keys().find(|key| !OPTIONS.contains(&key.as_str())) {
-            let known = OPTIONS.join(", ");
-            return Err(Error::Invalid(format!(
-                "connector 'print' has no option '{unknown}', only {known}"
-            )));
-        }
+        check_keys("print", options, OPTIONS)?;
         let identifier = options.get("print-identifier").filter(|text| !text.is_empty());
         let prefix = identifier.map_or_else(String::new, |text| format!("{text}> "));
         Ok(Self { prefix, upsert_key, lines, start: "" })

@@ -9,10 +9,11 @@ use super::blackhole::BlackholeSink;
 use super::datagen::{self, DatagenSource};
 use super::filesystem::{self, FilesystemSink, FilesystemSource};
 use super::nexmark::{self, NexmarkSource};
+use super::options::{OptionError, OptionResult, OptionSubject, suggest};
 use super::print::{self, PrintSink};
 use super::system::{self, SystemSource};
 use super::values::{self, ValuesSource};
-use super::{ConnectorContext, Sink, SinkMode, SinkRef, Source, SourceRef, TableOptions};
+use super::{ConnectorContext, SinkMode, SinkRef, Source, SourceRef, TableOptions};
 use crate::graph::{ChangelogMode, SinkSpec, SinkTarget, SourceSpec};
 use crate::storage::Storage;
 use crate::time::SimulatedClock;
@@ -50,8 +51,8 @@ struct Entry {
 }
 
 type Options = BTreeMap<String, String>;
-type MakeSource = fn(&SourceSpec, &ConnectorContext) -> Result<SourceRef>;
-type MakeSink = fn(&SinkSpec, &ConnectorContext) -> Result<SinkRef>;
+type MakeSource = fn(&SourceSpec, &ConnectorContext) -> OptionResult<SourceRef>;
+type MakeSink = fn(&SinkSpec, &ConnectorContext) -> OptionResult<SinkRef>;
 
 /// All connectors, in the order of their names.
 const ENTRIES: &[Entry] = &[
@@ -70,7 +71,7 @@ const ENTRIES: &[Entry] = &[
         name: "datagen",
         options: datagen::OPTIONS,
         prefixes: &[datagen::FIELD_OPTIONS_PREFIX],
-        source: Some(|spec, context| shared_source(DatagenSource::new(spec, context))),
+        source: Some(|spec, context| shared_source(DatagenSource::from_spec(spec, context))),
         sink: None,
         enforces: None,
         overlap: None,
@@ -81,9 +82,9 @@ const ENTRIES: &[Entry] = &[
         name: "filesystem",
         options: filesystem::OPTIONS,
         prefixes: filesystem::PREFIXES,
-        source: Some(|spec, context| shared_source(FilesystemSource::new(spec, context))),
+        source: Some(|spec, context| shared_source(FilesystemSource::from_spec(spec, context))),
         sink: Some((SinkMode::Insert, |spec, context| {
-            shared_sink(FilesystemSink::new(spec, context))
+            Ok(Arc::new(FilesystemSink::new(spec, context)?))
         })),
         enforces: Some(filesystem::enforces),
         overlap: Some(filesystem::overlap),
@@ -94,7 +95,7 @@ const ENTRIES: &[Entry] = &[
         name: "nexmark",
         options: nexmark::OPTIONS,
         prefixes: &[],
-        source: Some(|spec, context| shared_source(NexmarkSource::new(spec, context))),
+        source: Some(|spec, context| shared_source(NexmarkSource::from_spec(spec, context))),
         sink: None,
         enforces: Some(|_, filter| nexmark::enforces(filter)),
         overlap: None,
@@ -107,7 +108,7 @@ const ENTRIES: &[Entry] = &[
         prefixes: &[],
         source: None,
         sink: Some((SinkMode::Changelog, |spec, _| {
-            shared_sink(PrintSink::new(target_options(spec)?, spec.upsert_key.clone()))
+            Ok(Arc::new(PrintSink::from_options(target_options(spec)?, spec.upsert_key.clone())?))
         })),
         enforces: None,
         overlap: None,
@@ -118,7 +119,7 @@ const ENTRIES: &[Entry] = &[
         name: "system",
         options: system::OPTIONS,
         prefixes: &[],
-        source: Some(|spec, context| shared_source(SystemSource::new(spec, context))),
+        source: Some(|spec, context| shared_source(SystemSource::from_spec(spec, context))),
         sink: None,
         enforces: Some(system::enforces),
         overlap: None,
@@ -129,7 +130,7 @@ const ENTRIES: &[Entry] = &[
         name: "values",
         options: values::OPTIONS,
         prefixes: &[],
-        source: Some(|spec, context| shared_source(ValuesSource::new(spec, context))),
+        source: Some(|spec, context| shared_source(ValuesSource::from_spec(spec, context))),
         sink: None,
         enforces: None,
         overlap: None,
@@ -138,12 +139,8 @@ const ENTRIES: &[Entry] = &[
     },
 ];
 
-fn shared_source(source: Result<impl Source + 'static>) -> Result<SourceRef> {
+fn shared_source(source: OptionResult<impl Source + 'static>) -> OptionResult<SourceRef> {
     source.map(|source| Arc::new(source) as SourceRef)
-}
-
-fn shared_sink(sink: Result<impl Sink + 'static>) -> Result<SinkRef> {
-    sink.map(|sink| Arc::new(sink) as SinkRef)
 }
 
 /// Returns the names of all connectors.
@@ -156,6 +153,14 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// # Errors
 /// `Invalid` where there is no such connector, or an option is unknown, missing or wrong.
 pub fn describe(connector: &str, table: &TableOptions) -> Result<ConnectorInfo> {
+    Ok(validate(connector, table)?)
+}
+
+/// Does the same as [`describe`], with an error that says which option or column is invalid.
+///
+/// # Errors
+/// The connector does not exist, or it rejects an option or a column.
+pub fn validate(connector: &str, table: &TableOptions) -> Result<ConnectorInfo, OptionError> {
     let entry = find(connector)?;
     check_options(entry, table)?;
     let context =
@@ -216,7 +221,7 @@ pub fn source(spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef
             "table '{table}' cannot be read: connector '{connector}' only writes"
         ))
     })?;
-    make(spec, context)
+    Ok(make(spec, context)?)
 }
 
 /// Makes the sink of a table.
@@ -233,7 +238,7 @@ pub fn sink(spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
             "table '{table}' cannot be written: connector '{connector}' only reads"
         ))
     })?;
-    make(spec, context)
+    Ok(make(spec, context)?)
 }
 
 fn target_options(spec: &SinkSpec) -> Result<&BTreeMap<String, String>> {
@@ -247,13 +252,13 @@ fn not_the_client() -> Error {
     Error::Internal("the client's sink is not a connector".to_owned())
 }
 
-fn find(connector: &str) -> Result<&'static Entry> {
+fn find(connector: &str) -> OptionResult<&'static Entry> {
     ENTRIES.iter().find(|entry| entry.name == connector).ok_or_else(|| {
-        let known = names().collect::<Vec<_>>().join(", ");
-        Error::Invalid(match suggest(connector, names()) {
-            Some(name) => format!("there is no connector '{connector}'; did you mean '{name}'?"),
-            None => format!("there is no connector '{connector}', only {known}"),
-        })
+        let suggestion = suggest(connector, names());
+        let known = format!(", only {}", names().collect::<Vec<_>>().join(", "));
+        let detail = if suggestion.is_some() { "" } else { &known };
+        let message = format!("there is no connector '{connector}'{detail}");
+        OptionError::new(OptionSubject::Connector, message).with_suggestion(suggestion)
     })
 }
 
@@ -262,30 +267,18 @@ fn hook<F>(connector: &str, of: fn(&Entry) -> Option<F>) -> Option<F> {
     find(connector).ok().and_then(of)
 }
 
-fn check_options(entry: &Entry, table: &TableOptions) -> Result<()> {
+fn check_options(entry: &Entry, table: &TableOptions) -> OptionResult<()> {
     let known = |key: &str| {
         entry.options.contains(&key) || entry.prefixes.iter().any(|prefix| key.starts_with(prefix))
     };
     let Some(unknown) = table.options.keys().find(|key| !known(key)) else { return Ok(()) };
-    let help = match suggest(unknown, entry.options.iter().copied()) {
-        Some(name) => format!("; did you mean '{name}'?"),
+    let suggestion = suggest(unknown, entry.options.iter().copied());
+    let detail = match suggestion {
+        Some(_) => String::new(),
         None if entry.options.is_empty() => " and takes none".to_owned(),
         None => format!(", only {}", entry.options.join(", ")),
     };
-    Err(Error::Invalid(format!("connector '{}' has no option '{unknown}'{help}", entry.name)))
-}
-
-/// Returns the candidate that is most like `name`, where one is like it at all.
-pub(super) fn suggest<'a>(
-    name: &str,
-    candidates: impl Iterator<Item = &'a str>,
-) -> Option<&'a str> {
-    const ALIKE: f64 = 0.75;
-    candidates
-        .map(|candidate| (strsim::jaro_winkler(&name.to_lowercase(), candidate), candidate))
-        .filter(|(likeness, _)| *likeness >= ALIKE)
-        .max_by(|a, b| a.0.total_cmp(&b.0))
-        .map(|(_, candidate)| candidate)
+    Err(OptionError::unknown_key(entry.name, unknown, detail).with_suggestion(suggestion))
 }
 
 fn source_spec(connector: &str, table: &TableOptions) -> SourceSpec {
@@ -395,6 +388,23 @@ mod tests {
             "option 'format' = 'csvv': expected csv, json or parquet; did you mean 'csv'?"
         );
         assert!(refusal("nexmark", &[("events", "many")]).contains("'events' = 'many'"));
+    }
+
+    #[test]
+    fn errors_name_the_option_or_column_that_they_are_about() {
+        let error = |connector, options| validate(connector, &table(options)).unwrap_err();
+        let misspelled = error("nexmark", &[("event", "1")]);
+        assert_eq!(misspelled.subject, OptionSubject::UnknownKey("event".into()));
+        assert_eq!(misspelled.suggestion.as_deref(), Some("events"));
+        assert_eq!(misspelled.message, "connector 'nexmark' has no option 'event'");
+        let invalid = error("nexmark", &[("events", "many")]);
+        assert_eq!(invalid.subject, OptionSubject::Value("events".into()));
+        assert_eq!(error("values", &[]).subject, OptionSubject::MissingKey("rows".into()));
+        assert_eq!(error("xyz", &[]).subject, OptionSubject::Connector);
+
+        let table_schema = Arc::new(Schema::new(vec![Field::new("x", DataType::Int32, true)]));
+        let column = validate("nexmark", &TableOptions { table_schema, ..table(&[]) });
+        assert_eq!(column.unwrap_err().subject, OptionSubject::Column("x".into()));
     }
 
     #[test]

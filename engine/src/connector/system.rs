@@ -13,9 +13,9 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Lit
 use datafusion::physical_plan::filter::batch_filter;
 use futures::stream::{BoxStream, StreamExt as _};
 
-use super::counted::option;
 use super::{ConnectorContext, Read, Source, Split, SplitReader, TableOptions};
 use crate::batch::size::held_bytes;
+use crate::connector::options::{OptionError, OptionResult, option};
 use crate::graph::SourceSpec;
 use crate::storage::{Storage, SystemRows, SystemScan};
 use crate::time::TimestampMs;
@@ -86,9 +86,15 @@ impl SystemSource {
     /// # Errors
     /// `Invalid` where no table is named.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
-        let table = spec.options.get("table").cloned().ok_or_else(|| {
-            Error::Invalid("connector 'system' needs the option 'table'".to_owned())
-        })?;
+        Ok(Self::from_spec(spec, context)?)
+    }
+
+    pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
+        let table = spec
+            .options
+            .get("table")
+            .cloned()
+            .ok_or_else(|| OptionError::missing_key("system", "table"))?;
         let follows = option(&spec.options, "follow", "true or false")?.unwrap_or(false);
         Ok(Self { table, follows, spec: spec.clone(), storage: context.storage.clone() })
     }

@@ -13,10 +13,10 @@ use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 
-use super::counted::{option, wrong_option};
 use super::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::batch::size::held_bytes;
+use crate::connector::options::{OptionError, OptionResult, option};
 use crate::format::{JsonDecoder, RowDecoder};
 use crate::graph::SourceSpec;
 use crate::time::{ClockRef, Instant};
@@ -59,15 +59,18 @@ impl ValuesSource {
     /// # Errors
     /// `Invalid` where an option is wrong, `MalformedRow` where a row is.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
+        Ok(Self::from_spec(spec, context)?)
+    }
+
+    pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         if let Some(filter) = spec.filters.first() {
             return Err(Error::Invalid(format!(
                 "connector 'values' does not enforce the filter {filter}"
-            )));
+            ))
+            .into());
         }
         let options = &spec.options;
-        let rows = options.get("rows").ok_or_else(|| {
-            Error::Invalid("connector 'values' needs the option 'rows'".to_owned())
-        })?;
+        let rows = options.get("rows").ok_or_else(|| OptionError::missing_key("values", "rows"))?;
         let bounded = option(options, "bounded", "true or false")?.unwrap_or(true);
         let ends_at_once = bounded.then_some(Duration::ZERO);
         let pace = Pace {
@@ -80,12 +83,12 @@ impl ValuesSource {
     }
 }
 
-fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> Result<Option<Duration>> {
+fn milliseconds(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<Duration>> {
     const EXPECTED: &str = "a number of milliseconds";
     match option::<i64>(options, key, EXPECTED)? {
         Some(number) => match u64::try_from(number) {
             Ok(number) => Ok(Some(Duration::from_millis(number))),
-            Err(_) => Err(wrong_option(key, number, EXPECTED)),
+            Err(_) => Err(OptionError::invalid_value(key, number, EXPECTED)),
         },
         None => Ok(None),
     }

@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, Field, Fields};
 use super::options::Options;
 use super::values::{self, Length};
 use crate::batch::map_entries::last_entries;
-use crate::connector::counted::wrong_option;
+use crate::connector::options::{OptionError, OptionResult, OptionSubject};
 use crate::connector::random::{Draws, unit};
 use crate::time::TimestampMs;
 use crate::wording::type_sql;
@@ -55,7 +55,7 @@ pub(super) fn plan(
     parent: &str,
     seed: u64,
     options: &mut Options<'_>,
-) -> Result<Vec<Column>> {
+) -> OptionResult<Vec<Column>> {
     fields
         .iter()
         .map(|field| {
@@ -261,42 +261,54 @@ impl Planner<'_, '_> {
     }
 
     /// Returns the share of nulls and the values.
-    fn plan(self, data_type: &DataType) -> Result<(f64, Values)> {
+    fn plan(self, data_type: &DataType) -> OptionResult<(f64, Values)> {
         let kind = self.options.text(&self.key("kind")).unwrap_or("random");
         match kind {
             "sequence" => Ok((0.0, self.sequence(data_type)?)),
             "random" => Ok((self.null_rate()?, self.random(data_type)?)),
-            other => Err(wrong_option(&self.key("kind"), other, "'random' or 'sequence'")),
+            other => {
+                Err(OptionError::invalid_value(&self.key("kind"), other, "'random' or 'sequence'"))
+            }
         }
     }
 
-    fn null_rate(&self) -> Result<f64> {
+    fn null_rate(&self) -> OptionResult<f64> {
         const EXPECTED: &str = "a share between 0 and 1";
         let key = self.key("null-rate");
         let rate = self.options.number(&key, EXPECTED)?.unwrap_or(0.0);
-        if (0.0..=1.0).contains(&rate) { Ok(rate) } else { Err(wrong_option(&key, rate, EXPECTED)) }
+        if (0.0..=1.0).contains(&rate) {
+            Ok(rate)
+        } else {
+            Err(OptionError::invalid_value(&key, rate, EXPECTED))
+        }
     }
 
-    fn sequence(&self, data_type: &DataType) -> Result<Values> {
+    fn sequence(&self, data_type: &DataType) -> OptionResult<Values> {
         let countable = data_type.is_numeric() || *data_type == DataType::Utf8View;
         if !countable {
             let expected = "'random', since its type cannot count";
-            return Err(wrong_option(&self.key("kind"), "sequence", expected));
+            return Err(OptionError::invalid_value(&self.key("kind"), "sequence", expected));
         }
         let bound = |option: &str| {
             let key = self.key(option);
             self.options.number::<i64>(&key, "a whole number")?.ok_or_else(|| {
-                Error::Invalid(format!("option '{key}' is missing: a sequence has start and end"))
+                let message =
+                    format!("option '{key}' is missing: a sequence needs a start and an end");
+                OptionError::new(OptionSubject::MissingKey(key.clone()), message)
             })
         };
         let (start, end) = (bound("start")?, bound("end")?);
         if start > end {
-            return Err(wrong_option(&self.key("end"), end, &format!("at least {start}")));
+            return Err(OptionError::invalid_value(
+                &self.key("end"),
+                end,
+                &format!("at least {start}"),
+            ));
         }
         Ok(Values::Sequence { start, end })
     }
 
-    fn random(mut self, data_type: &DataType) -> Result<Values> {
+    fn random(mut self, data_type: &DataType) -> OptionResult<Values> {
         match data_type {
             DataType::Boolean => Ok(Values::Boolean),
             DataType::Int8 => self.integer(i8::MIN.into(), i8::MAX.into()),
@@ -331,18 +343,21 @@ impl Planner<'_, '_> {
                     let (key, value) = (self.entry("key", key)?, self.entry("value", value)?);
                     Ok(Values::Map { key, value, length })
                 }
-                _ => Err(Error::Internal(format!("{} has no entries", self.path))),
+                _ => Err(Error::Internal(format!("{} has no entries", self.path)).into()),
             },
-            other => Err(Error::Invalid(format!(
-                "connector 'datagen' does not generate column '{}' of type {}",
-                self.path,
-                type_sql(other)
-            ))),
+            other => Err(OptionError::new(
+                OptionSubject::Column(self.path.to_owned()),
+                format!(
+                    "connector 'datagen' does not generate column '{}' of type {}",
+                    self.path,
+                    type_sql(other)
+                ),
+            )),
         }
     }
 
     /// Plans what arrays and maps are of: always random, with options of its own.
-    fn entry(&mut self, name: &str, field: &Field) -> Result<Box<Column>> {
+    fn entry(&mut self, name: &str, field: &Field) -> OptionResult<Box<Column>> {
         let path = format!("{}.{name}", self.path);
         let planner = Planner { path: &path, seed: self.seed, options: self.options };
         let null_rate = if field.is_nullable() { planner.null_rate()? } else { 0.0 };
@@ -350,18 +365,18 @@ impl Planner<'_, '_> {
         Ok(Box::new(Column::new(field, &path, self.seed, null_rate, values)))
     }
 
-    fn length(&self, default: usize) -> Result<usize> {
+    fn length(&self, default: usize) -> OptionResult<usize> {
         Ok(self.options.number(&self.key("length"), "a length")?.unwrap_or(default))
     }
 
-    fn text_length(&self) -> Result<Length> {
+    fn text_length(&self) -> OptionResult<Length> {
         let most = self.length(DEFAULT_LENGTH)?;
         let varies = self.options.number(&self.key("var-len"), "'true' or 'false'")?;
         Ok(Length { most, varies: varies.unwrap_or(false) })
     }
 
     /// Reads `min` and `max`, which must lie within the type's own.
-    fn bounds<T>(&self, least: T, most: T, expected: &str) -> Result<(T, T)>
+    fn bounds<T>(&self, least: T, most: T, expected: &str) -> OptionResult<(T, T)>
     where
         T: std::str::FromStr + PartialOrd + Copy + std::fmt::Display,
     {
@@ -369,26 +384,26 @@ impl Planner<'_, '_> {
         let max = self.options.number(&self.key("max"), expected)?.unwrap_or(most);
         let range = format!("{expected} between {least} and {most}");
         if !(least..=most).contains(&min) {
-            return Err(wrong_option(&self.key("min"), min, &range));
+            return Err(OptionError::invalid_value(&self.key("min"), min, &range));
         }
         if !(min..=most).contains(&max) {
             let range = format!("{expected} between {min} and {most}");
-            return Err(wrong_option(&self.key("max"), max, &range));
+            return Err(OptionError::invalid_value(&self.key("max"), max, &range));
         }
         Ok((min, max))
     }
 
-    fn integer(&self, least: i64, most: i64) -> Result<Values> {
+    fn integer(&self, least: i64, most: i64) -> OptionResult<Values> {
         let (min, max) = self.bounds(least, most, "a whole number")?;
         Ok(Values::Integer { min, max })
     }
 
-    fn float(&self, least: f64, most: f64) -> Result<Values> {
+    fn float(&self, least: f64, most: f64) -> OptionResult<Values> {
         let (min, max) = self.bounds(least, most, "a number")?;
         Ok(Values::Float { min, max })
     }
 
-    fn decimal(&self, precision: u8, scale: i8) -> Result<Values> {
+    fn decimal(&self, precision: u8, scale: i8) -> OptionResult<Values> {
         let unit = 10_f64.powi(i32::from(scale));
         let most = 10_i128.pow(u32::from(precision.min(38))) - 1;
         let bound = most as f64 / unit;

@@ -18,6 +18,7 @@ use self::options::Options;
 use super::counted::{Counter, Next, Pace, Share, block_size};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::batch::TARGET_BATCH_ROWS;
+use crate::connector::options::OptionResult;
 use crate::graph::SourceSpec;
 use crate::time::ClockRef;
 use crate::{Error, Result};
@@ -45,10 +46,15 @@ impl DatagenSource {
     /// `Invalid` where an option is unknown or wrong, or a column has a type that is not
     /// generated.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
+        Ok(Self::from_spec(spec, context)?)
+    }
+
+    pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         if let Some(filter) = spec.filters.first() {
             return Err(Error::Invalid(format!(
                 "connector 'datagen' does not enforce the filter {filter}"
-            )));
+            ))
+            .into());
         }
         let mut options = Options::new(&spec.options);
         let seed = options.number("seed", "a whole number of at least 0")?.unwrap_or(0);

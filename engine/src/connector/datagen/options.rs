@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::connector::counted::{option, wrong_option};
-use crate::{Error, Result};
+use crate::connector::options::{OptionError, OptionResult, option};
 
 /// The options of a table, and which of them have been asked for.
 #[derive(Debug)]
@@ -27,36 +26,34 @@ impl<'a> Options<'a> {
     }
 
     /// Returns an option as a number.
-    pub(super) fn number<T: FromStr>(&self, key: &str, expected: &str) -> Result<Option<T>> {
+    pub(super) fn number<T: FromStr>(&self, key: &str, expected: &str) -> OptionResult<Option<T>> {
         self.text(key);
         option(self.options, key, expected)
     }
 
     /// Returns an option as a whole number above 0.
-    pub(super) fn positive(&self, key: &str) -> Result<Option<u64>> {
+    pub(super) fn positive(&self, key: &str) -> OptionResult<Option<u64>> {
         const EXPECTED: &str = "a whole number of at least 1";
         match self.number(key, EXPECTED)? {
-            Some(0) => Err(wrong_option(key, 0, EXPECTED)),
+            Some(0) => Err(OptionError::invalid_value(key, 0, EXPECTED)),
             number => Ok(number),
         }
     }
 
     /// Returns an option as a length of time, written as Flink writes it: `10 s`, `1 d`.
-    pub(super) fn duration(&self, key: &str) -> Result<Option<Duration>> {
+    pub(super) fn duration(&self, key: &str) -> OptionResult<Option<Duration>> {
         let Some(text) = self.text(key) else { return Ok(None) };
-        parse_duration(text)
-            .map(Some)
-            .ok_or_else(|| wrong_option(key, text, "a length of time such as '10 s' or '1 d'"))
+        parse_duration(text).map(Some).ok_or_else(|| {
+            OptionError::invalid_value(key, text, "a length of time such as '10 s' or '1 d'")
+        })
     }
 
     /// Complains about the first option that was not asked for.
-    pub(super) fn finish(self) -> Result<()> {
+    pub(super) fn finish(self) -> OptionResult<()> {
         let asked = self.asked.into_inner();
         match self.options.keys().find(|key| !asked.contains(*key)) {
             None => Ok(()),
-            Some(unknown) => Err(Error::Invalid(format!(
-                "connector 'datagen' has no option '{unknown}' for this table"
-            ))),
+            Some(unknown) => Err(OptionError::unknown_key("datagen", unknown, " for this table")),
         }
     }
 }

@@ -1,17 +1,15 @@
 //! What the options of a filesystem table say.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::time::Duration;
 
 use super::commit::overwrite;
 use super::location::{FILE, parts};
 use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
-use crate::connector::registry::suggest;
+use crate::connector::options::{OptionError, OptionResult, OptionSubject, suggest};
 use crate::format::{Compression, CsvStyle, Format};
 use crate::storage::Input;
-use crate::{Error, Result};
 
 /// The option that makes lines changes, and names the column of their kinds. Plans take care of that: to the
 /// connector it is a column as any.
@@ -133,7 +131,7 @@ pub(super) struct Options {
 
 impl Options {
     /// Reads the options.
-    pub(super) fn parse(options: &BTreeMap<String, String>) -> Result<Self> {
+    pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
         let get = |key: &str| options.get(key).map(String::as_str);
         let format = match required(options, "format")? {
             "csv" => Format::Csv,
@@ -146,14 +144,18 @@ impl Options {
             !(key.starts_with("csv.") || key.starts_with("json.")) || key.starts_with(&prefix)
         };
         if let Some(other) = options.keys().find(|key| !belongs(key)) {
-            return Err(Error::Invalid(format!(
-                "option '{other}' does not go with 'format' = '{}'",
-                format.name()
-            )));
+            return Err(OptionError::about(
+                other,
+                format!("cannot be used with 'format' = '{}'", format.name()),
+            ));
         }
         for (key, fixed) in FIXED {
             if let Some(other) = get(key).filter(|value| !value.eq_ignore_ascii_case(fixed)) {
-                return Err(wrong(key, other, &format!("nothing but '{fixed}'")));
+                return Err(OptionError::invalid_value(
+                    key,
+                    other,
+                    &format!("nothing but '{fixed}'"),
+                ));
             }
         }
         let compression = match get("compression") {
@@ -161,21 +163,27 @@ impl Options {
             Some("none") => Some(Compression::None),
             Some("gzip" | "gz") => Some(Compression::Gzip),
             Some("zstd" | "zst") => Some(Compression::Zstd),
-            Some(other) => return Err(wrong("compression", other, "auto, none, gzip or zstd")),
+            Some(other) => {
+                return Err(OptionError::invalid_value(
+                    "compression",
+                    other,
+                    "auto, none, gzip or zstd",
+                ));
+            }
         };
         if format == Format::Parquet && compression.is_some_and(|kind| kind != Compression::None) {
-            return Err(Error::Invalid(
-                "option 'compression' does not go with 'format' = 'parquet', which compresses inside"
-                    .to_owned(),
+            return Err(OptionError::about(
+                "compression",
+                "cannot be used with 'format' = 'parquet', which has its own compression",
             ));
         }
         overwrite::is_dynamic(options)?;
         let monitor = rolling::duration(options, "source.monitor-interval")?;
         let follow = boolean(options, "source.follow")?.unwrap_or(false);
         if follow && format == Format::Parquet {
-            return Err(Error::Invalid(
-                "option 'source.follow' does not go with 'format' = 'parquet', whose files do not grow"
-                    .to_owned(),
+            return Err(OptionError::about(
+                "source.follow",
+                "cannot be used with 'format' = 'parquet', whose files do not grow",
             ));
         }
         Ok(Self {
@@ -202,14 +210,18 @@ impl Options {
     ///
     /// # Errors
     /// `Invalid` where other options need files.
-    pub(super) fn input(&self) -> Result<Option<Input>> {
+    pub(super) fn input(&self) -> OptionResult<Option<Input>> {
         let Some(input) = input_at(&self.path) else { return Ok(None) };
-        let wrong =
-            |option: &str| Err(Error::Invalid(format!("{option} does not go with the {input}")));
+        let problem = format!("cannot be used with the {input}");
         match () {
-            () if self.format == Format::Parquet => wrong("'format' = 'parquet'"),
-            () if self.follow => wrong("option 'source.follow'"),
-            () if self.monitor.is_some() => wrong("option 'source.monitor-interval'"),
+            () if self.format == Format::Parquet => Err(OptionError::new(
+                OptionSubject::Connector,
+                format!("'format' = 'parquet' {problem}"),
+            )),
+            () if self.follow => Err(OptionError::about("source.follow", problem)),
+            () if self.monitor.is_some() => {
+                Err(OptionError::about("source.monitor-interval", problem))
+            }
             () => Ok(Some(input)),
         }
     }
@@ -224,56 +236,49 @@ impl Options {
     }
 }
 
-fn required<'a>(options: &'a BTreeMap<String, String>, key: &str) -> Result<&'a str> {
-    options
-        .get(key)
-        .map(String::as_str)
-        .ok_or_else(|| Error::Invalid(format!("connector 'filesystem' needs the option '{key}'")))
+fn required<'a>(options: &'a BTreeMap<String, String>, key: &str) -> OptionResult<&'a str> {
+    options.get(key).map(String::as_str).ok_or_else(|| OptionError::missing_key("filesystem", key))
 }
 
-fn unknown_format(name: &str) -> Error {
-    let help = suggest(name, ["csv", "json", "parquet"].into_iter())
-        .map_or_else(String::new, |known| format!("; did you mean '{known}'?"));
-    wrong("format", name, &format!("csv, json or parquet{help}"))
+fn unknown_format(name: &str) -> OptionError {
+    let suggestion = suggest(name, ["csv", "json", "parquet"].into_iter());
+    OptionError::invalid_value("format", name, "csv, json or parquet").with_suggestion(suggestion)
 }
 
-pub(super) fn wrong(key: &str, value: impl Display, expected: &str) -> Error {
-    Error::Invalid(format!("option '{key}' = '{value}': expected {expected}"))
-}
-
-fn boolean(options: &BTreeMap<String, String>, key: &str) -> Result<Option<bool>> {
+fn boolean(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<bool>> {
     match options.get(key) {
         None => Ok(None),
         Some(text) if text.eq_ignore_ascii_case("true") => Ok(Some(true)),
         Some(text) if text.eq_ignore_ascii_case("false") => Ok(Some(false)),
-        Some(other) => Err(wrong(key, other, "true or false")),
+        Some(other) => Err(OptionError::invalid_value(key, other, "true or false")),
     }
 }
 
-fn character(options: &BTreeMap<String, String>, key: &str) -> Result<Option<u8>> {
+fn character(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<u8>> {
     match options.get(key).map(String::as_str) {
         None => Ok(None),
         Some("\\t") => Ok(Some(b'\t')),
         Some(text) => match text.as_bytes() {
             &[byte] if byte.is_ascii() && !matches!(byte, b'\r' | b'\n') => Ok(Some(byte)),
-            _ => Err(wrong(key, text, "one ASCII character")),
+            _ => Err(OptionError::invalid_value(key, text, "one ASCII character")),
         },
     }
 }
 
-fn on_error(options: &BTreeMap<String, String>, format: Format) -> Result<OnError> {
+fn on_error(options: &BTreeMap<String, String>, format: Format) -> OptionResult<OnError> {
     let ignore = boolean(options, &format!("{}.ignore-parse-errors", format.name()))?;
     match (options.get("on-error").map(String::as_str), ignore) {
         (None | Some("fail"), None | Some(false)) => Ok(OnError::Fail),
         (None, Some(true)) | (Some("skip"), None | Some(true)) => Ok(OnError::Skip),
-        (Some("fail" | "skip"), Some(_)) => Err(Error::Invalid(
-            "options 'on-error' and 'ignore-parse-errors' contradict each other".to_owned(),
+        (Some("fail" | "skip"), Some(_)) => Err(OptionError::new(
+            OptionSubject::Connector,
+            "options 'on-error' and 'ignore-parse-errors' contradict each other",
         )),
-        (Some(other), _) => Err(wrong("on-error", other, "fail or skip")),
+        (Some(other), _) => Err(OptionError::invalid_value("on-error", other, "fail or skip")),
     }
 }
 
-fn file_bytes(options: &BTreeMap<String, String>) -> Result<u64> {
+fn file_bytes(options: &BTreeMap<String, String>) -> OptionResult<u64> {
     const KEY: &str = "sink.rolling-policy.file-size";
     let Some(text) = options.get(KEY) else { return Ok(FILE_BYTES) };
     let text = text.trim();
@@ -288,19 +293,22 @@ fn file_bytes(options: &BTreeMap<String, String>) -> Result<u64> {
     };
     let bytes =
         number.parse::<u64>().ok().zip(unit_bytes).and_then(|(n, unit)| n.checked_mul(unit));
-    bytes.filter(|bytes| *bytes > 0).ok_or_else(|| wrong(KEY, text, "a size such as 128MB"))
+    bytes
+        .filter(|bytes| *bytes > 0)
+        .ok_or_else(|| OptionError::invalid_value(KEY, text, "a size such as 128MB"))
 }
 
-fn csv_header(options: &BTreeMap<String, String>) -> Result<Option<bool>> {
+fn csv_header(options: &BTreeMap<String, String>) -> OptionResult<Option<bool>> {
     const KEY: &str = "csv.header";
     match options.get(KEY) {
         Some(text) if text.eq_ignore_ascii_case("auto") => Ok(None),
-        Some(other) => boolean(options, KEY).map_err(|_| wrong(KEY, other, "auto, true or false")),
+        Some(other) => boolean(options, KEY)
+            .map_err(|_| OptionError::invalid_value(KEY, other, "auto, true or false")),
         None => Ok(None),
     }
 }
 
-fn csv_style(options: &BTreeMap<String, String>) -> Result<CsvStyle> {
+fn csv_style(options: &BTreeMap<String, String>) -> OptionResult<CsvStyle> {
     let default = CsvStyle::default();
     let quote = character(options, "csv.quote-character")?.unwrap_or(default.quote);
     let style = CsvStyle {
@@ -316,9 +324,11 @@ fn csv_style(options: &BTreeMap<String, String>) -> Result<CsvStyle> {
 }
 
 /// Refuses characters that cannot be told apart.
-fn check_style(style: &CsvStyle) -> Result<()> {
+fn check_style(style: &CsvStyle) -> OptionResult<()> {
     let other = "another character than the field delimiter";
-    let clash = |key: &str, byte: u8, expected: &str| Err(wrong(key, char::from(byte), expected));
+    let clash = |key: &str, byte: u8, expected: &str| {
+        Err(OptionError::invalid_value(key, char::from(byte), expected))
+    };
     if style.quote == style.delimiter {
         return clash("csv.quote-character", style.quote, other);
     }
@@ -340,7 +350,7 @@ fn check_style(style: &CsvStyle) -> Result<()> {
     };
     if style.null_literal.as_bytes().iter().any(is_special) {
         let expected = "a text without delimiter, quote, escape character and line end";
-        return Err(wrong("csv.null-literal", &style.null_literal, expected));
+        return Err(OptionError::invalid_value("csv.null-literal", &style.null_literal, expected));
     }
     Ok(())
 }
@@ -400,7 +410,7 @@ mod tests {
     fn options_of_another_format_are_refused() {
         assert_eq!(
             parse(&[("format", "json"), ("csv.header", "true")]).unwrap_err(),
-            "option 'csv.header' does not go with 'format' = 'json'"
+            "option 'csv.header' cannot be used with 'format' = 'json'"
         );
         assert!(parse(&[("format", "parquet"), ("compression", "gzip")]).is_err());
     }

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 
-use crate::connector::counted::{option, wrong_option};
+use crate::connector::options::{OptionError, OptionResult, check_keys, option};
 use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 /// The options of the connector.
 pub const OPTIONS: &[&str] = &[
@@ -50,13 +49,8 @@ pub(super) struct Config {
 
 impl Config {
     /// Reads the options.
-    pub(super) fn parse(options: &BTreeMap<String, String>) -> Result<Self> {
-        if let Some(unknown) = options.keys().find(|key| !OPTIONS.contains(&key.as_str())) {
-            let known = OPTIONS.join(", ");
-            return Err(Error::Invalid(format!(
-                "connector 'nexmark' has no option '{unknown}', only {known}"
-            )));
-        }
+    pub(super) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Self> {
+        check_keys("nexmark", options, OPTIONS)?;
         Ok(Self {
             events: option(options, "events", "a number of events")?,
             rate: positive(options, "rate")?.unwrap_or(10_000),
@@ -90,20 +84,24 @@ impl Config {
     }
 }
 
-fn positive(options: &BTreeMap<String, String>, key: &str) -> Result<Option<u64>> {
+fn positive(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<u64>> {
     const EXPECTED: &str = "a whole number of at least 1";
     match option(options, key, EXPECTED)? {
-        Some(0) => Err(wrong_option(key, 0, EXPECTED)),
+        Some(0) => Err(OptionError::invalid_value(key, 0, EXPECTED)),
         number => Ok(number),
     }
 }
 
-fn base_time(options: &BTreeMap<String, String>) -> Result<TimestampMs> {
+fn base_time(options: &BTreeMap<String, String>) -> OptionResult<TimestampMs> {
     let Some(text) = options.get("base-time") else { return Ok(DEFAULT_BASE_TIME_MS) };
     if let Ok(ms) = text.parse() {
         return Ok(ms);
     }
     string_to_datetime(&chrono::Utc, text).map(|time| time.timestamp_millis()).map_err(|_| {
-        wrong_option("base-time", text, "a timestamp such as 2024-01-01 00:00:00, or milliseconds")
+        OptionError::invalid_value(
+            "base-time",
+            text,
+            "a timestamp such as 2024-01-01 00:00:00, or milliseconds",
+        )
     })
 }

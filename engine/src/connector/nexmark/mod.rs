@@ -31,6 +31,7 @@ use super::counted::{Counter, Pace, Share, Stay, block_size};
 use super::{ConnectorContext, Source, Split, SplitReader};
 use crate::Result;
 use crate::batch::TARGET_BATCH_ROWS;
+use crate::connector::options::OptionResult;
 use crate::graph::SourceSpec;
 use crate::time::ClockRef;
 
@@ -73,6 +74,10 @@ impl NexmarkSource {
     /// # Errors
     /// `Invalid` where an option, a column or a pushed-down filter is not one of nexmark's.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
+        Ok(Self::from_spec(spec, context)?)
+    }
+
+    pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         Ok(Self {
             config: Config::parse(&spec.options)?,
             kinds: Kinds::of_filters(&spec.filters)?,

@@ -14,6 +14,7 @@ use super::generator::{Column, Generator, columns};
 use super::selection::Selection;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::connector::counted::{Counter, Next};
+use crate::connector::options::{OptionError, OptionResult, OptionSubject};
 use crate::connector::{Read, SplitReader};
 use crate::wording::type_sql;
 use crate::{Error, Result};
@@ -49,8 +50,9 @@ impl std::fmt::Debug for Planned {
 
 impl ColumnPlan {
     /// Finds the generator of each column and struct field.
-    pub(super) fn new(schema: &SchemaRef) -> Result<Self> {
-        let columns = schema.fields().iter().map(|field| plan_column(field)).collect::<Result<_>>();
+    pub(super) fn new(schema: &SchemaRef) -> OptionResult<Self> {
+        let columns =
+            schema.fields().iter().map(|field| plan_column(field)).collect::<OptionResult<_>>();
         Ok(Self { schema: Arc::clone(schema), columns: columns? })
     }
 
@@ -83,18 +85,21 @@ impl ColumnPlan {
     }
 }
 
-fn plan_column(field: &Field) -> Result<Planned> {
+fn plan_column(field: &Field) -> OptionResult<Planned> {
     let kind = match (field.name().as_str(), field.data_type()) {
         (EVENT_TYPE, DataType::Int32) => return Ok(Planned::EventType),
         ("person", DataType::Struct(fields)) => (Kind::Person, fields),
         ("auction", DataType::Struct(fields)) => (Kind::Auction, fields),
         ("bid", DataType::Struct(fields)) => (Kind::Bid, fields),
         (name, data_type) => {
-            return Err(Error::Invalid(format!(
-                "connector 'nexmark' has no column '{name}' of type {}, only event_type INT and \
+            return Err(OptionError::new(
+                OptionSubject::Column(name.to_owned()),
+                format!(
+                    "connector 'nexmark' has no column '{name}' of type {}, only event_type INT and \
                  the rows person, auction and bid",
-                type_sql(data_type)
-            )));
+                    type_sql(data_type)
+                ),
+            ));
         }
     };
     let (kind, fields) = kind;

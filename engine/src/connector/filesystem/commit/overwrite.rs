@@ -13,6 +13,7 @@ use super::record::Change;
 use crate::connector::filesystem::location::parts;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::partition::partitioner::partition_folder;
+use crate::connector::options::{OptionError, OptionResult};
 use crate::format::parse_value;
 use crate::{Error, Result};
 
@@ -93,14 +94,12 @@ impl OverwriteClause {
 }
 
 /// Tells whether a table's options ask for dynamic overwrites.
-pub(crate) fn is_dynamic(options: &BTreeMap<String, String>) -> Result<bool> {
+pub(crate) fn is_dynamic(options: &BTreeMap<String, String>) -> OptionResult<bool> {
     match options.get(MODE) {
         None => Ok(false),
         Some(mode) if mode.eq_ignore_ascii_case("static") => Ok(false),
         Some(mode) if mode.eq_ignore_ascii_case("dynamic") => Ok(true),
-        Some(other) => {
-            Err(crate::connector::filesystem::options::wrong(MODE, other, "static or dynamic"))
-        }
+        Some(other) => Err(OptionError::invalid_value(MODE, other, "static or dynamic")),
     }
 }
 

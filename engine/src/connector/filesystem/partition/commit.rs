@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::time::{self, Pattern};
-use crate::connector::filesystem::options::wrong;
+use crate::Result;
 use crate::connector::filesystem::sink::name_limits::is_portable;
 use crate::connector::filesystem::sink::rolling::parse_duration;
+use crate::connector::options::{OptionError, OptionResult};
 use crate::time::TimestampMs;
-use crate::{Error, Result};
 
 const TRIGGER: &str = "sink.partition-commit.trigger";
 const DELAY: &str = "sink.partition-commit.delay";
@@ -46,7 +46,7 @@ impl PartitionCommit {
     ///
     /// # Errors
     /// `Invalid` where they ask for another mark, or are none.
-    pub(crate) fn parse(options: &BTreeMap<String, String>) -> Result<Option<Self>> {
+    pub(crate) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Option<Self>> {
         let get = |key: &str| options.get(key).map(String::as_str);
         let is_other = |key: &&String| {
             PREFIXES.iter().any(|prefix| key.starts_with(prefix)) && !KNOWN.contains(&key.as_str())
@@ -64,12 +64,16 @@ impl PartitionCommit {
                     return Err(refused(options, KIND, reason));
                 }
                 "custom" => return Err(refused(options, KIND, "only success-file is")),
-                _ => return Err(wrong(KIND, kinds, "success-file")),
+                _ => return Err(OptionError::invalid_value(KIND, kinds, "success-file")),
             }
         }
         let name = get(NAME).unwrap_or("_SUCCESS");
         if name.is_empty() || name.contains('/') || name.starts_with("part-") {
-            return Err(wrong(NAME, name, "a file's name that does not begin with part-"));
+            return Err(OptionError::invalid_value(
+                NAME,
+                name,
+                "a file's name that does not begin with part-",
+            ));
         }
         Ok(Some(Self { success_file: name.to_owned(), trigger }))
     }
@@ -109,13 +113,16 @@ impl PartitionCommit {
     ///
     /// # Errors
     /// `Invalid` where the pattern names another column.
-    pub(crate) fn check(&self, partition_by: &[&str]) -> Result<()> {
+    pub(crate) fn check(&self, partition_by: &[&str]) -> OptionResult<()> {
         if partition_by.is_empty() {
-            let message = format!("option '{KIND}' needs PARTITIONED BY");
-            return Err(Error::Invalid(message));
+            return Err(OptionError::about(KIND, "needs PARTITIONED BY"));
         }
         if !is_portable(&self.success_file) {
-            return Err(wrong(NAME, &self.success_file, "a short, plain file name"));
+            return Err(OptionError::invalid_value(
+                NAME,
+                &self.success_file,
+                "a short, plain file name",
+            ));
         }
         let Trigger::PartitionTime { pattern: Some(pattern), .. } = &self.trigger else {
             return Ok(());
@@ -125,7 +132,7 @@ impl PartitionCommit {
             Some(name) => {
                 let known = partition_by.join(", ");
                 let expected = format!("the partition columns {known}, not '{name}'");
-                Err(wrong(PATTERN, pattern.as_str(), expected.as_str()))
+                Err(OptionError::invalid_value(PATTERN, pattern.as_str(), expected.as_str()))
             }
         }
     }
@@ -150,13 +157,13 @@ pub(crate) fn values(folder: &str) -> impl Iterator<Item = (String, Option<Strin
     super::values(&format!("{folder}/")).collect::<Vec<_>>().into_iter()
 }
 
-fn trigger(options: &BTreeMap<String, String>) -> Result<Trigger> {
+fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
     let get = |key: &str| options.get(key).map(String::as_str);
     let delay_ms = match get(DELAY) {
         None => 0,
         Some(text) => parse_duration(text)
             .and_then(|delay| i64::try_from(delay.as_millis()).ok())
-            .ok_or_else(|| wrong(DELAY, text, "a time such as '1 h'"))?,
+            .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a time such as '1 h'"))?,
     };
     if get(TIME_ZONE).is_some_and(|zone| zone != "UTC") {
         return Err(refused(options, TIME_ZONE, "times are UTC"));
@@ -164,7 +171,7 @@ fn trigger(options: &BTreeMap<String, String>) -> Result<Trigger> {
     match get(EXTRACTOR) {
         None | Some("default") => {}
         Some("custom") => return Err(refused(options, EXTRACTOR, "only default is")),
-        Some(other) => return Err(wrong(EXTRACTOR, other, "default")),
+        Some(other) => return Err(OptionError::invalid_value(EXTRACTOR, other, "default")),
     }
     if get(FORMATTER).is_some_and(|format| format != "yyyy-MM-dd HH:mm:ss") {
         return Err(refused(options, FORMATTER, "only 'yyyy-MM-dd HH:mm:ss' is"));
@@ -176,13 +183,15 @@ fn trigger(options: &BTreeMap<String, String>) -> Result<Trigger> {
             let pattern = get(PATTERN).map(Pattern::new);
             Ok(Trigger::PartitionTime { delay_ms, pattern })
         }
-        Some(other) => Err(wrong(TRIGGER, other, "process-time or partition-time")),
+        Some(other) => {
+            Err(OptionError::invalid_value(TRIGGER, other, "process-time or partition-time"))
+        }
     }
 }
 
-fn refused(options: &BTreeMap<String, String>, key: &str, reason: &str) -> Error {
+fn refused(options: &BTreeMap<String, String>, key: &str, reason: &str) -> OptionError {
     let value = options.get(key).map(String::as_str).unwrap_or_default();
-    Error::Invalid(format!("option '{key}' = '{value}' is not supported: {reason}"))
+    OptionError::about(key, format!("= '{value}' is not supported: {reason}"))
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::Result;
-use crate::connector::filesystem::options::wrong;
+use crate::connector::options::{OptionError, OptionResult};
 
 const ROLLOVER: &str = "sink.rolling-policy.rollover-interval";
 const CHECK: &str = "sink.rolling-policy.check-interval";
@@ -12,16 +11,21 @@ const CHECK: &str = "sink.rolling-policy.check-interval";
 /// Returns after which time a file is followed by another; without an answer only its size and
 /// checkpoints end it. It is looked at with every batch, at least as often as the other interval
 /// asks for.
-pub(crate) fn rollover(options: &BTreeMap<String, String>) -> Result<Option<Duration>> {
+pub(crate) fn rollover(options: &BTreeMap<String, String>) -> OptionResult<Option<Duration>> {
     duration(options, CHECK)?;
     duration(options, ROLLOVER)
 }
 
 /// Reads an option that is a length of time.
-pub(crate) fn duration(options: &BTreeMap<String, String>, key: &str) -> Result<Option<Duration>> {
+pub(crate) fn duration(
+    options: &BTreeMap<String, String>,
+    key: &str,
+) -> OptionResult<Option<Duration>> {
     let Some(text) = options.get(key) else { return Ok(None) };
     let duration = parse_duration(text).filter(|duration| !duration.is_zero());
-    duration.map(Some).ok_or_else(|| wrong(key, text, "a time such as '30 min'"))
+    duration
+        .map(Some)
+        .ok_or_else(|| OptionError::invalid_value(key, text, "a time such as '30 min'"))
 }
 
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {

@@ -29,6 +29,7 @@ use super::location::Place;
 use super::options::{CHANGELOG_MODE, Options};
 use super::watch::follow::{GuardedPieces, LogWatch};
 use super::watch::monitor::{self, FolderWatch, Pace};
+use crate::connector::options::{OptionError, OptionResult};
 use crate::connector::{
     ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
 };
@@ -61,17 +62,23 @@ impl FilesystemSource {
     /// # Errors
     /// `Invalid` where an option is missing or wrong, or the format cannot hold a column.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
+        Ok(Self::from_spec(spec, context)?)
+    }
+
+    pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         let options = Options::parse(&spec.options)?;
         if let Some(filter) = spec.filters.first()
             && options.format != Format::Parquet
         {
             return Err(Error::Invalid(format!(
                 "files that are not parquet are not read by the filter {filter}"
-            )));
+            ))
+            .into());
         }
         let input = options.input()?;
         for field in spec.table_schema.fields() {
-            options.format.check_column(field)?;
+            let checked = options.format.check_column(field);
+            checked.map_err(|error| OptionError::of_column(field.name(), error))?;
         }
         let mode = spec.options.get(CHANGELOG_MODE);
         let has_upserts = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"));
