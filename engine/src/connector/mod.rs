@@ -6,7 +6,6 @@
 //! what the job's head names.
 
 pub mod blackhole;
-mod counted;
 pub mod datagen;
 pub mod filesystem;
 pub mod nexmark;
@@ -15,6 +14,7 @@ mod position_version;
 pub mod print;
 mod random;
 mod registry;
+mod row_numbers;
 pub mod system;
 pub mod values;
 
@@ -29,10 +29,11 @@ use async_trait::async_trait;
 
 pub use options::{OptionError, OptionSubject};
 pub use registry::{
-    ConnectorInfo, awaits_watermark, comes_once, describe, enforces, names, overlap, sink, source,
-    validate,
+    ConnectorInfo, awaits_watermark, describe, enforces, is_read_once, names, overlap, sink,
+    source, validate,
 };
 
+pub use self::is_read_once as comes_once;
 use crate::batch::Batch;
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};

@@ -12,6 +12,7 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
 
+pub use self::is_output_closed as is_unread;
 use super::{CommitId, Committable, Sink, SinkWriter};
 use crate::batch::Batch;
 use crate::connector::options::{OptionError, OptionResult, check_keys};
@@ -26,12 +27,12 @@ const FORMAT: FormatOptions<'static> = FormatOptions::new()
     .with_timestamp_format(Some("%Y-%m-%dT%H:%M:%S%.f"))
     .with_timestamp_tz_format(Some("%Y-%m-%dT%H:%M:%S%.fZ"));
 
-static IS_UNREAD: AtomicBool = AtomicBool::new(false);
+static IS_OUTPUT_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Tells whether rows could not be printed in this process because nobody reads its output any
 /// more, as behind `| head`.
-pub fn is_unread() -> bool {
-    IS_UNREAD.load(Ordering::Relaxed)
+pub fn is_output_closed() -> bool {
+    IS_OUTPUT_CLOSED.load(Ordering::Relaxed)
 }
 
 /// Where lines go, shared by the writers of all subtasks.
@@ -138,7 +139,7 @@ impl SinkWriter for PrintWriter {
             .and_then(|()| lines.flush())
             .inspect_err(|error| {
                 if error.kind() == ErrorKind::BrokenPipe {
-                    IS_UNREAD.store(true, Ordering::Relaxed);
+                    IS_OUTPUT_CLOSED.store(true, Ordering::Relaxed);
                 }
             })
             .map_err(|error| Error::io("print rows", error))

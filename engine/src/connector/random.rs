@@ -8,11 +8,11 @@ const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
 ///
 /// These are the values of splitmix64 (Steele, Lea, Flood, OOPSLA 2014), which passes BigCrush.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Draws {
+pub(super) struct RandomStream {
     key: u64,
 }
 
-impl Draws {
+impl RandomStream {
     /// Makes stream number `stream` of a seed.
     pub(super) fn new(seed: u64, stream: u64) -> Self {
         Self { key: mix(seed ^ mix(stream.wrapping_mul(STEP).wrapping_add(STEP))) }

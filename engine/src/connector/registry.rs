@@ -47,7 +47,7 @@ struct Entry {
     /// Whether its sink does something by the watermark.
     awaits_watermark: Option<fn(&Options) -> bool>,
     /// Whether a table can be read only once.
-    comes_once: Option<fn(&Options) -> bool>,
+    is_read_once: Option<fn(&Options) -> bool>,
 }
 
 type Options = BTreeMap<String, String>;
@@ -65,7 +65,7 @@ const ENTRIES: &[Entry] = &[
         enforces: None,
         overlap: None,
         awaits_watermark: None,
-        comes_once: None,
+        is_read_once: None,
     },
     Entry {
         name: "datagen",
@@ -76,7 +76,7 @@ const ENTRIES: &[Entry] = &[
         enforces: None,
         overlap: None,
         awaits_watermark: None,
-        comes_once: None,
+        is_read_once: None,
     },
     Entry {
         name: "filesystem",
@@ -89,7 +89,7 @@ const ENTRIES: &[Entry] = &[
         enforces: Some(filesystem::enforces),
         overlap: Some(filesystem::overlap),
         awaits_watermark: Some(filesystem::awaits_watermark),
-        comes_once: Some(filesystem::comes_once),
+        is_read_once: Some(filesystem::is_read_once),
     },
     Entry {
         name: "nexmark",
@@ -100,7 +100,7 @@ const ENTRIES: &[Entry] = &[
         enforces: Some(|_, filter| nexmark::enforces(filter)),
         overlap: None,
         awaits_watermark: None,
-        comes_once: None,
+        is_read_once: None,
     },
     Entry {
         name: "print",
@@ -113,7 +113,7 @@ const ENTRIES: &[Entry] = &[
         enforces: None,
         overlap: None,
         awaits_watermark: None,
-        comes_once: None,
+        is_read_once: None,
     },
     Entry {
         name: "system",
@@ -124,7 +124,7 @@ const ENTRIES: &[Entry] = &[
         enforces: Some(system::enforces),
         overlap: None,
         awaits_watermark: None,
-        comes_once: None,
+        is_read_once: None,
     },
     Entry {
         name: "values",
@@ -135,7 +135,7 @@ const ENTRIES: &[Entry] = &[
         enforces: None,
         overlap: None,
         awaits_watermark: None,
-        comes_once: None,
+        is_read_once: None,
     },
 ];
 
@@ -195,8 +195,8 @@ pub fn awaits_watermark(connector: &str, options: &BTreeMap<String, String>) -> 
 
 /// Tells whether a table can be read only once, so that no checkpoint helps a job that reads it.
 #[must_use]
-pub fn comes_once(connector: &str, options: &BTreeMap<String, String>) -> bool {
-    hook(connector, |entry| entry.comes_once).is_some_and(|comes_once| comes_once(options))
+pub fn is_read_once(connector: &str, options: &BTreeMap<String, String>) -> bool {
+    hook(connector, |entry| entry.is_read_once).is_some_and(|is_read_once| is_read_once(options))
 }
 
 /// Tells by their options whether rows that are written into one of two tables of a connector may

@@ -38,13 +38,13 @@ pub const OPTIONS: &[&str] = &[
 pub struct ValuesSource {
     batches: Vec<RecordBatch>,
     bounded: bool,
-    pace: Pace,
+    schedule: Schedule,
     clock: ClockRef,
 }
 
 /// When batches come.
 #[derive(Debug, Clone, Copy)]
-struct Pace {
+struct Schedule {
     /// Until the first batch.
     first: Duration,
     /// Between two batches.
@@ -73,13 +73,13 @@ impl ValuesSource {
         let rows = options.get("rows").ok_or_else(|| OptionError::missing_key("values", "rows"))?;
         let bounded = option(options, "bounded", "true or false")?.unwrap_or(true);
         let ends_at_once = bounded.then_some(Duration::ZERO);
-        let pace = Pace {
+        let schedule = Schedule {
             first: milliseconds(options, "first-batch-after-ms")?.unwrap_or_default(),
             interval: milliseconds(options, "batch-interval-ms")?.unwrap_or_default(),
             open: milliseconds(options, "stays-open-ms")?.or(ends_at_once),
         };
         let batches = decode(rows, &spec.table, &spec.schema, place_column(spec))?;
-        Ok(Self { batches, bounded, pace, clock: context.clock.clone() })
+        Ok(Self { batches, bounded, schedule, clock: context.clock.clone() })
     }
 }
 
@@ -162,18 +162,18 @@ impl Source for ValuesSource {
             what: format!("source position {}", split.position),
             reason: "it is not the number of a batch".to_owned(),
         })?;
-        let Self { batches, pace, clock, .. } = self;
+        let Self { batches, schedule, clock, .. } = self;
         let (batches, clock) = (batches.clone(), clock.clone());
         let held_bytes = batches.iter().map(held_bytes).sum();
-        let (pace, first, started) = (*pace, next, None);
-        Ok(Box::new(ValuesReader { batches, pace, held_bytes, first, next, started, clock }))
+        let (schedule, first, started) = (*schedule, next, None);
+        Ok(Box::new(ValuesReader { batches, schedule, held_bytes, first, next, started, clock }))
     }
 }
 
 /// Hands out the batches from number `first` on.
 struct ValuesReader {
     batches: Vec<RecordBatch>,
-    pace: Pace,
+    schedule: Schedule,
     held_bytes: usize,
     first: usize,
     next: usize,
@@ -185,7 +185,7 @@ impl ValuesReader {
     /// Returns when a batch is due, counted from those that have been handed out before.
     fn time_of(&self, batch: usize, started: Instant) -> Instant {
         let waits = u32::try_from(batch.saturating_sub(self.first)).unwrap_or(u32::MAX);
-        started + self.pace.first + self.pace.interval * waits
+        started + self.schedule.first + self.schedule.interval * waits
     }
 }
 
@@ -196,7 +196,7 @@ impl SplitReader for ValuesReader {
         let started = *self.started.get_or_insert(now);
         let Some(rows) = self.batches.get(self.next) else {
             let last = self.time_of(self.next.saturating_sub(1), started);
-            let ends_at = self.pace.open.map_or(Instant::MAX, |open| last + open);
+            let ends_at = self.schedule.open.map_or(Instant::MAX, |open| last + open);
             return Ok(if now < ends_at { Read::NotBefore(ends_at) } else { Read::End });
         };
         let due = self.time_of(self.next, started);

@@ -18,14 +18,14 @@ const MESSAGE_BYTES_MAX: usize = 1000;
 
 /// A limit that a record has passed. The record is malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Excess {
+pub(crate) enum ExceededLimit {
     CsvBytes,
     CsvFields,
     JsonBytes,
     JsonDepth,
 }
 
-impl fmt::Display for Excess {
+impl fmt::Display for ExceededLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::CsvBytes => write!(

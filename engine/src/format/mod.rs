@@ -18,7 +18,7 @@ use arrow::datatypes::{DataType, Field};
 pub(crate) use self::csv::header::{FirstRecord, first_record, hint, is_header, names};
 pub(crate) use self::csv::reader::CsvDecoder;
 pub use self::csv::writer::write_csv;
-pub(crate) use self::parquet::predicate::Condition;
+pub(crate) use self::parquet::predicate::Predicate;
 pub(crate) use self::parquet::reader::{ParquetFile, ParquetRows};
 pub use compression::Compression;
 pub(crate) use compression::{Compressor, Decompressor};
@@ -26,9 +26,9 @@ pub(crate) use encoder::Encoder;
 pub use encoder::json_text;
 pub(crate) use field::{check_type, parse_value};
 pub(crate) use json::reader::JsonDecoder;
-pub(crate) use limits::{Excess, JSON_LINE_BYTES_MAX, RECORD_BYTES_MAX, shortened};
+pub(crate) use limits::{ExceededLimit, JSON_LINE_BYTES_MAX, RECORD_BYTES_MAX, shortened};
 pub(crate) use record_ends::RecordEnds;
-pub(crate) use time_text::{Times, column_as_text};
+pub(crate) use time_text::{TimestampFormatter, column_as_text};
 
 use crate::wording::type_sql;
 use crate::{Error, Result};
@@ -115,7 +115,7 @@ impl Default for CsvStyle {
 
 /// Returns the length of the byte order mark that a text begins with, or `None` where `content`
 /// holds too little of it to tell. `ended` says that there is no more.
-pub(crate) fn after_mark(content: &[u8], ended: bool) -> Option<usize> {
+pub(crate) fn bom_length(content: &[u8], ended: bool) -> Option<usize> {
     const MARK: &[u8] = "\u{feff}".as_bytes();
     if content.starts_with(MARK) {
         return Some(MARK.len());

@@ -14,7 +14,7 @@ pub(crate) fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> 
         return Ok(Arc::clone(column));
     };
     let mut texts = StringBuilder::with_capacity(column.len(), 24 * column.len());
-    let times = Times::new(*unit, zone.is_some());
+    let times = TimestampFormatter::new(*unit, zone.is_some());
     times.each_text(column, |text| texts.append_option(text))?;
     Ok(Arc::new(texts.finish()))
 }
@@ -31,7 +31,7 @@ pub(super) fn per_second(unit: TimeUnit) -> i64 {
 
 /// Writes the timestamps of a type.
 #[derive(Debug)]
-pub(crate) struct Times {
+pub(crate) struct TimestampFormatter {
     unit: TimeUnit,
     per_second: i64,
     zoned: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Times {
     second_text: Vec<u8>,
 }
 
-impl Times {
+impl TimestampFormatter {
     /// Makes a writer of times with milliseconds, and with more digits only where they say
     /// something; those with a time zone end in `Z`.
     pub(crate) fn new(unit: TimeUnit, zoned: bool) -> Self {

@@ -22,6 +22,11 @@ use self::internal::{
 use self::overrides::{average, epoch, patched_aggregates, rounding, square_root};
 use self::scalar::datetime::{conversion, current_time, formatting};
 use self::scalar::{any, digest, element, interval_arithmetic, regexp, string};
+pub(crate) use self::{FramedCall as Reframed, with_current_time as at};
+pub use self::{
+    is_non_deterministic as is_drawn, loses_time_precision as gets_coarser,
+    renumbered as called_again, with_new_call_number as function_of_call,
+};
 use crate::time::ClockRef;
 pub(crate) use aggregate::sum::{SumResult, Total, total_type};
 pub use aggregate::sum::{WIDE_SUM, WRAPPING_SUM, aggregate_name};
@@ -32,8 +37,8 @@ pub use internal::arithmetic::{
 pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
 pub use internal::change_weight::CHANGE_WEIGHT;
-pub(crate) use internal::floor_cast::to_coarser;
-pub use internal::floor_cast::{TO_COARSER, gets_coarser};
+pub(crate) use internal::floor_cast::floor_cast as to_coarser;
+pub use internal::floor_cast::{TO_COARSER, loses_time_precision};
 pub use internal::interval_order::{
     INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, interval_length,
     intervals_in_days,
@@ -44,19 +49,21 @@ pub use internal::ordinality::WITH_ORDINALITY;
 pub use internal::rename_fields::{RENAME_FIELDS, renamed};
 pub use internal::sort_key::{FIRST_IN_ORDER, SORT_KEY};
 pub use internal::staged::{STAGED, argument_column, staged_call, step_column};
-pub use internal::volatile::{call_number, called_again, function_of_call, is_drawn, numbered};
+pub use internal::volatile::{
+    call_number, is_non_deterministic, numbered, renumbered, with_new_call_number,
+};
 pub use overrides::size_limit::estimate::{CHECKED_CONCAT, checked_concat};
 pub use overrides::size_limit::{MAX_LENGTH, has_size_limit, with_size_limit};
 pub use overrides::sql_types::sql_type;
 pub use registry::{Registry, registry};
 pub use scalar::any::{any_function, operator_of};
 pub(crate) use scalar::datetime::calendar::months_later;
-pub(crate) use scalar::datetime::current_time::at;
 pub use scalar::datetime::current_time::is_current_time;
+pub(crate) use scalar::datetime::current_time::with_current_time;
 pub use scalar::datetime::formatting::TIMESTAMP_TEXT;
 pub(crate) use scalar::interval_arithmetic::INTERVAL_TIMES;
 pub use scalar::interval_arithmetic::interval_times;
-pub(crate) use window::frame_fallback::Reframed;
+pub(crate) use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
 
 /// Returns the aggregate functions that stand in for DataFusion's.

@@ -7,12 +7,12 @@ use datafusion::error::Result;
 /// What was made of texts lately: those that are literals of the queries that run, mostly. The one
 /// that was used longest ago is the first.
 #[derive(Debug)]
-pub(super) struct Lately<T>(Vec<(String, Rc<T>)>);
+pub(super) struct PatternCache<T>(Vec<(String, Rc<T>)>);
 
 /// How many are kept, of each kind and by each thread.
-const MAX_KEPT: usize = 32;
+const CAPACITY: usize = 32;
 
-impl<T> Lately<T> {
+impl<T> PatternCache<T> {
     pub(super) const fn new() -> Self {
         Self(Vec::new())
     }
@@ -32,7 +32,7 @@ impl<T> Lately<T> {
             return Ok(found);
         }
         let new = Rc::new(make(text)?);
-        if self.0.len() == MAX_KEPT {
+        if self.0.len() == CAPACITY {
             self.0.remove(0);
         }
         self.0.push((text.to_owned(), Rc::clone(&new)));
@@ -46,12 +46,12 @@ mod tests {
 
     #[test]
     fn what_is_in_use_is_kept() {
-        let mut lately = Lately::new();
-        for turn in 0..10 * MAX_KEPT {
+        let mut lately = PatternCache::new();
+        for turn in 0..10 * CAPACITY {
             let used = lately.get("used", |_| Ok(turn)).expect("is made");
             assert_eq!(*used, 0, "was made once");
             lately.get(&turn.to_string(), |_| Ok(turn)).expect("is made");
         }
-        assert_eq!(lately.0.len(), MAX_KEPT);
+        assert_eq!(lately.0.len(), CAPACITY);
     }
 }

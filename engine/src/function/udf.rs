@@ -27,7 +27,7 @@ pub(super) type Returns = fn(&[DataType]) -> DataType;
 
 /// A function that depends on nothing but its arguments.
 #[derive(Debug)]
-pub(super) struct Scalar {
+pub(super) struct SimpleUdf {
     name: &'static str,
     signature: Signature,
     /// The lists of types that it takes, where nothing else is made one of them.
@@ -38,7 +38,7 @@ pub(super) struct Scalar {
     checked: Option<(usize, Check)>,
 }
 
-impl Scalar {
+impl SimpleUdf {
     /// Makes a function that takes arguments of any of these lists of types, and what DataFusion
     /// makes one of them.
     pub(super) fn new(
@@ -76,7 +76,7 @@ impl Scalar {
 }
 
 /// Gives arguments the types of a list of them, where they fit it.
-pub(super) fn fitted(found: &[DataType], wanted: &[DataType]) -> Option<Vec<DataType>> {
+pub(super) fn coerce_strictly(found: &[DataType], wanted: &[DataType]) -> Option<Vec<DataType>> {
     let fit = |(found, wanted): (&DataType, &DataType)| {
         let same = match wanted {
             DataType::Utf8View => found.is_string(),
@@ -99,21 +99,21 @@ pub(super) fn exact(takes: &[&[DataType]]) -> Vec<TypeSignature> {
     takes.iter().map(|types| TypeSignature::Exact(types.to_vec())).collect()
 }
 
-impl PartialEq for Scalar {
+impl PartialEq for SimpleUdf {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name
     }
 }
 
-impl Eq for Scalar {}
+impl Eq for SimpleUdf {}
 
-impl Hash for Scalar {
+impl Hash for SimpleUdf {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.name.hash(state);
     }
 }
 
-impl ScalarUDFImpl for Scalar {
+impl ScalarUDFImpl for SimpleUdf {
     fn name(&self) -> &str {
         self.name
     }
@@ -123,7 +123,7 @@ impl ScalarUDFImpl for Scalar {
     }
 
     fn coerce_types(&self, found: &[DataType]) -> Result<Vec<DataType>> {
-        let fits = self.strict.iter().flatten().find_map(|wanted| fitted(found, wanted));
+        let fits = self.strict.iter().flatten().find_map(|wanted| coerce_strictly(found, wanted));
         fits.map_or_else(|| plan_err!("{} does not take these arguments", self.name), Ok)
     }
 
@@ -151,36 +151,36 @@ impl ScalarUDFImpl for Scalar {
 pub(super) type Call = fn(&ScalarUDF, ScalarFunctionArgs) -> Result<ColumnarValue>;
 
 /// Makes a function that is another one but for how it is called.
-pub(super) fn called_by(call: Call, inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Called { inner, call }))
+pub(super) fn with_invoke(call: Call, inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    Arc::new(ScalarUDF::from(Wrapped { inner, call }))
 }
 
-/// Tells whether a function was made by [`called_by`].
+/// Tells whether a function was made by [`with_invoke`].
 pub(super) fn is_wrapped(function: &ScalarUDF) -> bool {
-    function.inner().is::<Called>()
+    function.inner().is::<Wrapped>()
 }
 
 #[derive(Debug)]
-struct Called {
+struct Wrapped {
     inner: Arc<ScalarUDF>,
     call: Call,
 }
 
-impl PartialEq for Called {
+impl PartialEq for Wrapped {
     fn eq(&self, other: &Self) -> bool {
         self.inner == other.inner
     }
 }
 
-impl Eq for Called {}
+impl Eq for Wrapped {}
 
-impl Hash for Called {
+impl Hash for Wrapped {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.inner.hash(state);
     }
 }
 
-impl ScalarUDFImpl for Called {
+impl ScalarUDFImpl for Wrapped {
     fn name(&self) -> &str {
         self.inner.name()
     }
@@ -223,14 +223,14 @@ impl ScalarUDFImpl for Called {
 
 /// An argument of texts.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Texts<'a> {
+pub(super) enum Strings<'a> {
     /// The same in every row.
     Scalar(Option<&'a str>),
     /// One per row.
     Array(&'a StringViewArray),
 }
 
-impl<'a> Texts<'a> {
+impl<'a> Strings<'a> {
     /// Reads an argument of type Utf8View.
     pub(super) fn new(args: &'a ScalarFunctionArgs, index: usize) -> Result<Self> {
         Self::of(&args.args[index])

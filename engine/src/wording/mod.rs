@@ -1,8 +1,8 @@
 //! How types, expressions and failures are told: in SQL's words, never in Arrow's or DataFusion's.
 
 mod causes;
-mod foreign;
 pub(crate) mod function_names;
+mod jargon;
 mod literal;
 mod operators;
 #[cfg(test)]
@@ -21,11 +21,12 @@ use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
-pub use self::foreign::{in_plain_words, is_foreign};
 use self::function_names::{
     AS_WRITTEN, ASSIGN, CHECKED_CHAIN, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS, INTERVAL_TIMES,
     RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
 };
+pub use self::jargon::{has_jargon, unless_jargon};
+pub use self::{has_jargon as is_foreign, unless_jargon as in_plain_words};
 
 /// Returns a type as SQL writes it, such as `ROW<a BIGINT, b STRING NOT NULL>`. Types without a
 /// name in SQL get Arrow's.
@@ -278,18 +279,20 @@ impl std::error::Error for ComputeFailure {}
 /// Tells why DataFusion or Arrow refused something.
 #[must_use]
 pub fn reason(error: &DataFusionError) -> String {
-    in_plain_words(told(error), "an expression cannot be computed")
+    unless_jargon(describe_error(error), "an expression cannot be computed")
 }
 
-fn told(error: &DataFusionError) -> String {
+fn describe_error(error: &DataFusionError) -> String {
     match error {
-        DataFusionError::Context(_, inner) | DataFusionError::Diagnostic(_, inner) => told(inner),
-        DataFusionError::Shared(inner) => told(inner),
-        DataFusionError::Collection(all) => all.first().map_or_else(String::new, told),
+        DataFusionError::Context(_, inner) | DataFusionError::Diagnostic(_, inner) => {
+            describe_error(inner)
+        }
+        DataFusionError::Shared(inner) => describe_error(inner),
+        DataFusionError::Collection(all) => all.first().map_or_else(String::new, describe_error),
         DataFusionError::ArrowError(error, _) => arrow_reason(error),
         DataFusionError::External(inner) => {
             let message = inner.to_string();
-            causes::in_short(&message).unwrap_or(message)
+            causes::translate(&message).unwrap_or(message)
         }
         DataFusionError::Execution(message)
         | DataFusionError::Plan(message)
@@ -314,7 +317,7 @@ fn arrow_reason(error: &ArrowError) -> String {
             if of.is_empty() { "overflow".to_owned() } else { causes::overflow(of) }
         }
         ArrowError::ExternalError(inner) => match inner.downcast_ref::<DataFusionError>() {
-            Some(inner) => told(inner),
+            Some(inner) => describe_error(inner),
             None => inner.to_string(),
         },
         other => tidy(&other.to_string()),
@@ -332,7 +335,7 @@ pub fn tidy(message: &str) -> String {
         message = rest;
     }
     let message = message.trim_end_matches('.');
-    let message = causes::in_short(message).unwrap_or_else(|| with_sql_types(message));
+    let message = causes::translate(message).unwrap_or_else(|| with_sql_types(message));
     let mut characters = message.chars();
     match (characters.next(), characters.clone().next()) {
         (Some(first), Some(second)) if first.is_uppercase() && second.is_lowercase() => {

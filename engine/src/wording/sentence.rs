@@ -1,9 +1,10 @@
 //! Messages of libraries, taken apart by what is the same in each of their kind.
 
+pub use self::Rewrite as Ours;
 use super::with_sql_types;
 
 /// What is said in place of a message.
-pub enum Ours<T: 'static> {
+pub enum Rewrite<T: 'static> {
     /// Words with holes of theirs: `{0}` with SQL's names of types, `{0r}` as it is, `{0u}` in
     /// capitals, `{0q}` without quotes around it, `{0c}` the last of names with dots.
     Words(&'static str),

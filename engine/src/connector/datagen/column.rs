@@ -11,7 +11,7 @@ use super::options::Options;
 use super::values::{self, Length};
 use crate::batch::map_entries::last_entries;
 use crate::connector::options::{OptionError, OptionResult, OptionSubject};
-use crate::connector::random::{Draws, unit};
+use crate::connector::random::{RandomStream, unit};
 use crate::time::TimestampMs;
 use crate::wording::type_sql;
 use crate::{Error, Result};
@@ -26,8 +26,8 @@ const DEFAULT_ENTRIES: usize = 3;
 pub(super) struct Column {
     name: String,
     data_type: DataType,
-    draws: Draws,
-    nulls: Draws,
+    draws: RandomStream,
+    nulls: RandomStream,
     null_rate: f64,
     values: Values,
 }
@@ -99,8 +99,8 @@ impl Column {
         Self {
             name: field.name().clone(),
             data_type: field.data_type().clone(),
-            draws: Draws::new(seed, stream_of(path)),
-            nulls: Draws::new(seed, !stream_of(path)),
+            draws: RandomStream::new(seed, stream_of(path)),
+            nulls: RandomStream::new(seed, !stream_of(path)),
             null_rate,
             values,
         }

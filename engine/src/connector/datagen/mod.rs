@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use self::column::Column;
 use self::options::Options;
-use super::counted::{Counter, Next, Pace, Share, block_size};
+use super::row_numbers::{Counter, Next, RateLimiter, Stripe, block_size};
 use super::{ConnectorContext, Read, Source, Split, SplitReader};
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::connector::options::OptionResult;
@@ -85,15 +85,15 @@ impl Source for DatagenSource {
 
     async fn splits(&self, parallelism: usize) -> Result<Vec<Split>> {
         let block = block_size(Some(self.rows_per_second), TARGET_BATCH_ROWS as u64);
-        Ok(Share::splits(parallelism, block))
+        Ok(Stripe::splits(parallelism, block))
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
         let counter = Counter {
-            share: Share::parse(&split.position)?,
+            stripe: Stripe::parse(&split.position)?,
             end: self.rows.unwrap_or(u64::MAX),
-            pace: Some(Pace::new(self.rows_per_second, self.clock.clone())),
-            stay: None,
+            pace: Some(RateLimiter::new(self.rows_per_second, self.clock.clone())),
+            linger: None,
         };
         Ok(Box::new(DatagenReader {
             counter,
@@ -145,7 +145,7 @@ impl SplitReader for DatagenReader {
     }
 
     fn position(&self) -> String {
-        self.counter.share.position()
+        self.counter.stripe.position()
     }
 
     fn skipped_rows(&self) -> u64 {

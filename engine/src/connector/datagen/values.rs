@@ -7,11 +7,11 @@ use arrow::array::{
     StringViewBuilder, Time64MicrosecondArray, TimestampMillisecondArray,
 };
 
-use crate::connector::random::{Draws, unit};
+use crate::connector::random::{RandomStream, unit};
 use crate::time::{DAY_MS, TimestampMs};
 
 /// Makes integers in `min..=max`.
-pub(super) fn integers(draws: Draws, numbers: &[u64], min: i64, max: i64) -> ArrayRef {
+pub(super) fn integers(draws: RandomStream, numbers: &[u64], min: i64, max: i64) -> ArrayRef {
     let span = (i128::from(max) - i128::from(min) + 1) as u128;
     let value = |number: &u64| {
         let offset = (u128::from(draws.at(*number)) * span) >> 64;
@@ -21,7 +21,12 @@ pub(super) fn integers(draws: Draws, numbers: &[u64], min: i64, max: i64) -> Arr
 }
 
 /// Makes decimals whose unscaled values are in `min..=max`, not yet with their precision.
-pub(super) fn decimals(draws: Draws, numbers: &[u64], min: i128, max: i128) -> Decimal128Array {
+pub(super) fn decimals(
+    draws: RandomStream,
+    numbers: &[u64],
+    min: i128,
+    max: i128,
+) -> Decimal128Array {
     let span = (max - min + 1) as u128;
     let value = |number: &u64| {
         let bits = (u128::from(draws.at(2 * number)) << 64) | u128::from(draws.at(2 * number + 1));
@@ -31,7 +36,7 @@ pub(super) fn decimals(draws: Draws, numbers: &[u64], min: i128, max: i128) -> D
 }
 
 /// Makes floats in `[min, max)`.
-pub(super) fn floats(draws: Draws, numbers: &[u64], min: f64, max: f64) -> ArrayRef {
+pub(super) fn floats(draws: RandomStream, numbers: &[u64], min: f64, max: f64) -> ArrayRef {
     // Not min + u * (max - min), since the difference of the two may be infinite.
     let value = |number: &u64| {
         let share = unit(draws.at(*number));
@@ -41,7 +46,7 @@ pub(super) fn floats(draws: Draws, numbers: &[u64], min: f64, max: f64) -> Array
 }
 
 /// Makes truth values.
-pub(super) fn booleans(draws: Draws, numbers: &[u64]) -> ArrayRef {
+pub(super) fn booleans(draws: RandomStream, numbers: &[u64]) -> ArrayRef {
     let values: Vec<bool> = numbers.iter().map(|number| draws.at(*number) >> 63 == 1).collect();
     Arc::new(BooleanArray::from(values))
 }
@@ -56,7 +61,7 @@ pub(super) struct Length {
 }
 
 impl Length {
-    fn of_row(self, draws: Draws, number: u64) -> usize {
+    fn of_row(self, draws: RandomStream, number: u64) -> usize {
         if !self.varies || self.most == 0 {
             return self.most;
         }
@@ -67,7 +72,7 @@ impl Length {
 }
 
 /// Makes texts of hexadecimal digits.
-pub(super) fn texts(draws: Draws, numbers: &[u64], length: Length) -> ArrayRef {
+pub(super) fn texts(draws: RandomStream, numbers: &[u64], length: Length) -> ArrayRef {
     let mut builder = StringViewBuilder::with_capacity(numbers.len());
     let mut text = String::with_capacity(length.most);
     for number in numbers {
@@ -82,7 +87,7 @@ pub(super) fn texts(draws: Draws, numbers: &[u64], length: Length) -> ArrayRef {
 }
 
 /// Makes random bytes.
-pub(super) fn binaries(draws: Draws, numbers: &[u64], length: Length) -> ArrayRef {
+pub(super) fn binaries(draws: RandomStream, numbers: &[u64], length: Length) -> ArrayRef {
     let mut builder = BinaryBuilder::with_capacity(numbers.len(), numbers.len() * length.most);
     let mut value = Vec::with_capacity(length.most);
     for number in numbers {
@@ -96,7 +101,7 @@ pub(super) fn binaries(draws: Draws, numbers: &[u64], length: Length) -> ArrayRe
 
 /// Makes times between `max_past_ms` ago and now.
 pub(super) fn timestamps(
-    draws: Draws,
+    draws: RandomStream,
     numbers: &[u64],
     now: TimestampMs,
     max_past_ms: u64,
@@ -120,14 +125,14 @@ pub(super) fn times(rows: usize, now: TimestampMs) -> ArrayRef {
 
 /// The endless random bytes of a row.
 struct Bytes {
-    draws: Draws,
+    draws: RandomStream,
     next: u64,
     word: u64,
     left: u8,
 }
 
 impl Bytes {
-    fn new(draws: Draws, number: u64) -> Self {
+    fn new(draws: RandomStream, number: u64) -> Self {
         // Rows begin far from each other, so that their bytes do not overlap.
         Self { draws, next: number << 24, word: 0, left: 0 }
     }

@@ -4,7 +4,6 @@
 //! was written by a job has commits, which say exactly which files are its rows.
 
 mod commit;
-mod location;
 mod options;
 mod overlap;
 mod partition;
@@ -12,12 +11,14 @@ mod pattern;
 mod sink;
 mod source;
 mod system_data;
+mod table_root;
 #[cfg(test)]
 mod testing;
 mod watch;
 
+pub use self::is_read_once as comes_once;
 pub use commit::overwrite::{OverwriteClause, TargetRead};
-pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, comes_once};
+pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, is_read_once};
 pub use overlap::overlap;
 pub use partition::commit::{PREFIXES, awaits_watermark};
 pub use partition::partitioner::partition_folder;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::commit::overwrite;
-use super::location::{FILE, parts};
 use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
+use super::table_root::{FILE, parts};
 use crate::connector::options::{OptionError, OptionResult, OptionSubject, suggest};
 use crate::format::{Compression, CsvStyle, Format};
 use crate::storage::Input;
@@ -85,7 +85,7 @@ const INPUT_PATH: &str = "-";
 
 /// Tells whether a table is the standard input or a pipe, for which it looks at the path.
 #[must_use]
-pub fn comes_once(options: &BTreeMap<String, String>) -> bool {
+pub fn is_read_once(options: &BTreeMap<String, String>) -> bool {
     options.get("path").is_some_and(|path| input_at(path).is_some())
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::location;
 use super::pattern::Pattern;
+use super::table_root;
 
 /// Tells whether two tables may have files in common: one is in the folder of the other, or
 /// matches its pattern.
@@ -23,7 +23,7 @@ struct Files<'a> {
 
 impl<'a> Files<'a> {
     fn at(url: &'a str) -> Self {
-        let (scheme, path, pattern) = location::parts(url);
+        let (scheme, path, pattern) = table_root::parts(url);
         let segments = path.split('/').filter(|segment| !segment.is_empty());
         Self { scheme, folder: segments.map(str::to_owned).collect(), pattern }
     }

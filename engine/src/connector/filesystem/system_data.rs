@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
-use super::location::{FILE, SDFS};
+use super::table_root::{FILE, SDFS};
 use crate::storage::data_directory::{
     IDENTITY_FILE, is_data_directory, is_node_data, is_node_entry,
 };

@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, TimeUnit};
 use super::config::Config;
 use super::selection::Selection;
 use super::{Kind, auction, bid, person};
-use crate::connector::random::{Draws, below};
+use crate::connector::random::{RandomStream, below};
 
 /// Of every [`ROUND`] events the first is a person, then come auctions, then bids.
 pub(super) const ROUND: u64 = 50;
@@ -74,8 +74,8 @@ pub(super) struct Generator {
 
 impl Generator {
     /// Returns the random numbers that decide one thing.
-    pub(super) fn draws(&self, stream: Stream) -> Draws {
-        Draws::new(self.config.seed, stream as u64)
+    pub(super) fn draws(&self, stream: Stream) -> RandomStream {
+        RandomStream::new(self.config.seed, stream as u64)
     }
 
     /// Makes the column of event times.

@@ -27,7 +27,7 @@ use self::config::Config;
 use self::filter::Kinds;
 use self::generator::ROUND;
 use self::reader::{ColumnPlan, NexmarkReader};
-use super::counted::{Counter, Pace, Share, Stay, block_size};
+use super::row_numbers::{Counter, Linger, RateLimiter, Stripe, block_size};
 use super::{ConnectorContext, Source, Split, SplitReader};
 use crate::Result;
 use crate::batch::TARGET_BATCH_ROWS;
@@ -96,19 +96,20 @@ impl Source for NexmarkSource {
 
     async fn splits(&self, parallelism: usize) -> Result<Vec<Split>> {
         let block = block_size(self.config.rows_per_second, FULL_BLOCK);
-        Ok(Share::splits(self.config.splits.unwrap_or(parallelism), block))
+        Ok(Stripe::splits(self.config.splits.unwrap_or(parallelism), block))
     }
 
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
-        let pace = self.config.rows_per_second.map(|rate| Pace::new(rate, self.clock.clone()));
+        let pace =
+            self.config.rows_per_second.map(|rate| RateLimiter::new(rate, self.clock.clone()));
         let clock = self.clock.clone();
-        let stay = self.config.open.map(|open| Stay { open, clock, until: None });
+        let linger = self.config.open.map(|open| Linger { open, clock, until: None });
         let counter = Counter {
-            share: Share::parse(&split.position)?,
+            stripe: Stripe::parse(&split.position)?,
             // A filter that no event passes would keep the reader searching for ever.
             end: if self.kinds.are_none() { 0 } else { self.config.events.unwrap_or(u64::MAX) },
             pace,
-            stay,
+            linger,
         };
         let config = self.config.clone();
         let plan = self.plan.clone();

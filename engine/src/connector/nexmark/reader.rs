@@ -13,8 +13,8 @@ use super::filter::{EVENT_TYPE, Kinds};
 use super::generator::{Column, Generator, columns};
 use super::selection::Selection;
 use crate::batch::TARGET_BATCH_ROWS;
-use crate::connector::counted::{Counter, Next};
 use crate::connector::options::{OptionError, OptionResult, OptionSubject};
+use crate::connector::row_numbers::{Counter, Next};
 use crate::connector::{Read, SplitReader};
 use crate::wording::type_sql;
 use crate::{Error, Result};
@@ -182,7 +182,7 @@ impl NexmarkReader {
                 Next::End => return Some(Read::End),
             }
             blocks += 1;
-            let full = self.numbers.len() + self.counter.share.block_len() > TARGET_BATCH_ROWS;
+            let full = self.numbers.len() + self.counter.stripe.block_len() > TARGET_BATCH_ROWS;
             let enough = if paced {
                 full
             } else {
@@ -210,7 +210,7 @@ impl SplitReader for NexmarkReader {
     }
 
     fn position(&self) -> String {
-        self.counter.share.position()
+        self.counter.stripe.position()
     }
 
     fn skipped_rows(&self) -> u64 {

@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::buffer::Buffer;
 use arrow::compute::take;
 
-use crate::connector::random::{Draws, below};
+use crate::connector::random::{RandomStream, below};
 
 /// Random letters that views point into: small enough to stay in a core's cache and, in a batch
 /// that goes over the network, shorter than the texts it stands for.
@@ -53,7 +53,7 @@ impl Pool {
     /// Makes a pool of texts whose lengths are uniform in `shortest .. shortest + lengths`.
     fn letters(stream: u64, shortest: u64, lengths: u64) -> Self {
         let letters = &*LETTERS_BUFFER;
-        let draws = Draws::new(0, stream);
+        let draws = RandomStream::new(0, stream);
         let views = (0..POOL as u64).map(|index| {
             let length = shortest + below(draws.at(2 * index), lengths);
             let start = below(draws.at(2 * index + 1), LETTERS as u64 - length) as usize;
@@ -99,7 +99,7 @@ pub(super) struct Texts {
 pub(super) const HOT: u64 = HOT_CHANNELS.len() as u64;
 
 static LETTERS_BUFFER: LazyLock<Buffer> = LazyLock::new(|| {
-    let draws = Draws::new(0, 0);
+    let draws = RandomStream::new(0, 0);
     let letters = (0..LETTERS as u64).map(|index| letter(draws.at(index)));
     Buffer::from(letters.collect::<Vec<u8>>())
 });
@@ -152,7 +152,7 @@ pub(super) fn letter(bits: u64) -> u8 {
 }
 
 fn base_url(number: u64) -> String {
-    let draws = Draws::new(number, 5);
+    let draws = RandomStream::new(number, 5);
     let word = |word: u64| {
         (0..5).map(move |index| char::from(letter(draws.at(5 * word + index)))).collect::<String>()
     };
@@ -161,7 +161,7 @@ fn base_url(number: u64) -> String {
 
 fn channel_url(channel: u64) -> String {
     let url = base_url(HOT + channel);
-    if below(Draws::new(channel, 6).at(0), 10) == 0 {
+    if below(RandomStream::new(channel, 6).at(0), 10) == 0 {
         return url;
     }
     let reversed = i64::from((channel as i32).reverse_bits()).abs();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::records::Records;
-use crate::format::{CsvStyle, Excess, RECORD_BYTES_MAX, after_mark};
+use crate::format::{CsvStyle, ExceededLimit, RECORD_BYTES_MAX, bom_length};
 
 /// The first record of a file and what it takes up.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,17 +19,17 @@ pub(crate) struct FirstRecord {
     /// The line on which the next record begins.
     pub(crate) next_line: u64,
     /// The limit that it passes. It has no fields then.
-    pub(crate) excess: Option<Excess>,
+    pub(crate) excess: Option<ExceededLimit>,
 }
 
 /// Reads the first record from the beginning of a file, or returns `None` where `content` holds
 /// only a part of it. `ended` says that there is no more.
 pub(crate) fn first_record(content: &[u8], ended: bool, style: &CsvStyle) -> Option<FirstRecord> {
-    let begin = after_mark(content, ended)?;
+    let begin = bom_length(content, ended)?;
     let mut records = Records::new(style);
     let mut end = begin + records.push(&content[begin..], 1);
     let is_unfinished = !records.is_outside() && content.len() > RECORD_BYTES_MAX;
-    let excess = records.excess.or(is_unfinished.then_some(Excess::CsvBytes));
+    let excess = records.excess.or(is_unfinished.then_some(ExceededLimit::CsvBytes));
     // A line feed may still belong to a carriage return.
     if !ended && excess.is_none() && (records.count() == 0 || records.after_return) {
         return None;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::format::CsvStyle;
-use crate::format::limits::{Excess, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
+use crate::format::limits::{ExceededLimit, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
 
 /// What a field adds to the size of a batch besides its text, so that empty fields fill it too.
 const FIELD_BYTES: usize = 4;
@@ -34,7 +34,7 @@ pub(crate) struct Records {
     /// What is wrong with the record that was read last.
     pub(crate) flaw: Option<String>,
     /// The limit that this record has passed. Such a record is not kept while it is read.
-    pub(crate) excess: Option<Excess>,
+    pub(crate) excess: Option<ExceededLimit>,
     /// Whether a carriage return has ended a line, to which a line feed may still belong.
     pub(crate) after_return: bool,
     pub(crate) line: u64,
@@ -229,13 +229,13 @@ impl Records {
     fn keep(&mut self, bytes: &[u8]) {
         self.data.extend_from_slice(bytes);
         if self.data.len() - self.record.1 > RECORD_BYTES_MAX {
-            self.discard(Excess::CsvBytes);
+            self.discard(ExceededLimit::CsvBytes);
         }
     }
 
     /// Drops what has been read of a record that has passed a limit.
     #[cold]
-    fn discard(&mut self, excess: Excess) {
+    fn discard(&mut self, excess: ExceededLimit) {
         self.fields.truncate(self.record.0);
         self.data.truncate(self.record.1);
         self.flaw = Some(self.excess.get_or_insert(excess).to_string());
@@ -250,7 +250,7 @@ impl Records {
     /// Ends a field, and its record where a line ends.
     fn end_field(&mut self, byte: u8) {
         if self.fields.len() - self.record.0 == RECORD_FIELDS_MAX {
-            self.discard(Excess::CsvFields);
+            self.discard(ExceededLimit::CsvFields);
         }
         let quoted = std::mem::take(&mut self.quoted);
         self.fields.push(FieldPlace { end: self.data.len(), quoted });

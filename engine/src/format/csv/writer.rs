@@ -14,7 +14,7 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 use crate::format::CsvStyle;
-use crate::format::time_text::Times;
+use crate::format::time_text::TimestampFormatter;
 
 /// Appends rows to `text`, after their names where `header` is set. Columns are of the types that
 /// are written as one field.
@@ -102,7 +102,7 @@ enum Values<'a> {
     Text(StringViewArray),
     Integer(ScalarBuffer<i64>),
     Double(&'a [f64]),
-    Time(ScalarBuffer<i64>, Times),
+    Time(ScalarBuffer<i64>, TimestampFormatter),
     Other(ArrayFormatter<'a>),
 }
 
@@ -121,7 +121,7 @@ impl<'a> Column<'a> {
             }
             DataType::Float64 => Values::Double(column.as_primitive::<Float64Type>().values()),
             DataType::Timestamp(unit, zone) => {
-                Values::Time(integers(column)?, Times::new(*unit, zone.is_some()))
+                Values::Time(integers(column)?, TimestampFormatter::new(*unit, zone.is_some()))
             }
             _ => Values::Other(ArrayFormatter::try_new(column, &FormatOptions::new())?),
         };

@@ -17,7 +17,7 @@ use super::values::bytes_of;
 use crate::batch::map_entries::{has_maps, last_entries};
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::format::field::{parse_column, type_name};
-use crate::format::limits::{Excess, JSON_LINE_BYTES_MAX, is_nested_too_deeply, shortened};
+use crate::format::limits::{ExceededLimit, JSON_LINE_BYTES_MAX, is_nested_too_deeply, shortened};
 use crate::format::{Decoded, Malformed, RowDecoder};
 use crate::wording::{tidy, with_sql_types};
 use crate::{Error, Result};
@@ -173,7 +173,7 @@ fn tokenize(decoder: &mut Decoder, lines: &[u8]) -> Result<usize, ArrowError> {
         let rest = &lines[taken..];
         let line = memchr::memchr(b'\n', rest).map_or(rest, |end| &rest[..=end]);
         if is_nested_too_deeply(line) {
-            return Err(ArrowError::JsonError(Excess::JsonDepth.to_string()));
+            return Err(ArrowError::JsonError(ExceededLimit::JsonDepth.to_string()));
         }
         let decoded = decoder.decode(line)?;
         (taken, count) = (taken + decoded, count + 1);
@@ -363,7 +363,7 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn oversized(&self) -> Option<Malformed> {
-        let reason = self.is_oversized.then(|| Excess::JsonBytes.to_string())?;
+        let reason = self.is_oversized.then(|| ExceededLimit::JsonBytes.to_string())?;
         Some(Malformed { line: self.line, reason })
     }
 
@@ -577,6 +577,6 @@ mod tests {
         assert!(decoder.memory_bytes() < JSON_LINE_BYTES_MAX + 1024);
         let (rows, malformed) = decode_all(decoder, b"\n{\"a\":3}\n", 100);
         assert_eq!(rows, ["1", "3"]);
-        assert_eq!(malformed, [format!("2: {}", Excess::JsonBytes)]);
+        assert_eq!(malformed, [format!("2: {}", ExceededLimit::JsonBytes)]);
     }
 }

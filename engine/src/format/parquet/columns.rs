@@ -59,12 +59,12 @@ fn field_as_read(
 
 /// Returns the unit in which times of twelve bytes, whose years have no end, are read for the
 /// wanted columns: the finest that one of them has, at least milliseconds.
-pub(crate) fn unit_of_long_times(wanted: &Fields) -> TimeUnit {
+pub(crate) fn int96_unit(wanted: &Fields) -> TimeUnit {
     let units = wanted.iter().map(|field| match field.data_type() {
         DataType::Timestamp(unit, _) => *unit,
-        DataType::Struct(fields) => unit_of_long_times(fields),
+        DataType::Struct(fields) => int96_unit(fields),
         DataType::List(item) | DataType::Map(item, _) => {
-            unit_of_long_times(&Fields::from(vec![Arc::clone(item)]))
+            int96_unit(&Fields::from(vec![Arc::clone(item)]))
         }
         _ => TimeUnit::Millisecond,
     });
@@ -72,7 +72,7 @@ pub(crate) fn unit_of_long_times(wanted: &Fields) -> TimeUnit {
 }
 
 /// Tells whether a file has times of twelve bytes among the given leaves.
-pub(crate) fn has_long_times(file: &SchemaDescriptor, leaves: &[usize]) -> bool {
+pub(crate) fn has_int96(file: &SchemaDescriptor, leaves: &[usize]) -> bool {
     leaves.iter().any(|leaf| file.column(*leaf).physical_type() == Type::INT96)
 }
 

@@ -17,14 +17,14 @@ use crate::{Error, Result};
 
 /// What rows meet.
 #[derive(Debug, Clone)]
-pub(crate) struct Condition {
+pub(crate) struct Predicate {
     /// Over the columns of `schema`.
     pub(crate) expr: Arc<dyn PhysicalExpr>,
     /// The columns that are looked at, as the table has them; all may be null.
     pub(crate) schema: SchemaRef,
 }
 
-impl Condition {
+impl Predicate {
     /// Makes one of an expression over a table's columns, none of which has parts.
     ///
     /// # Errors
@@ -56,20 +56,20 @@ type Chosen = Arc<Mutex<VecDeque<BooleanBuffer>>>;
 
 /// Chooses rows by a condition and remembers which.
 #[derive(Debug, Clone)]
-pub(crate) struct Chooser {
-    condition: Condition,
+pub(crate) struct RecordingFilter {
+    predicate: Predicate,
     chosen: Chosen,
 }
 
-impl Chooser {
+impl RecordingFilter {
     /// Chooses by a condition.
-    pub(crate) fn new(condition: &Condition) -> Self {
-        Self { condition: condition.clone(), chosen: Chosen::default() }
+    pub(crate) fn new(predicate: &Predicate) -> Self {
+        Self { predicate: predicate.clone(), chosen: Chosen::default() }
     }
 
     /// Tells for each of the next rows of a file whether it is chosen.
     pub(crate) fn choose(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
-        let chosen = self.condition.evaluate(rows)?;
+        let chosen = self.predicate.evaluate(rows)?;
         let mut queue = self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
         queue.push_back(chosen.values().clone());
         Ok(chosen)
@@ -83,16 +83,16 @@ impl Chooser {
 
 /// Where in a file the rows are that come out of it.
 #[derive(Debug)]
-pub(crate) struct RowPlaces {
+pub(crate) struct RowCursor {
     /// The rows that are still to be looked at or to come, in their order.
     rows: VecDeque<Range<u64>>,
     /// What was chosen of them; `None` where all are.
     chosen: Option<Chosen>,
 }
 
-impl RowPlaces {
+impl RowCursor {
     /// Begins with the rows that are looked at, and who chooses among them.
-    pub(crate) fn new(rows: Vec<Range<u64>>, chooser: Option<&Chooser>) -> Self {
+    pub(crate) fn new(rows: Vec<Range<u64>>, chooser: Option<&RecordingFilter>) -> Self {
         Self { rows: rows.into(), chosen: chooser.map(|chooser| Arc::clone(&chooser.chosen)) }
     }
 
@@ -155,8 +155,8 @@ mod tests {
         let chosen = Chosen::default();
         let bits = |bits: &str| bits.bytes().map(|bit| bit == b'1').collect::<BooleanBuffer>();
         chosen.lock().unwrap().extend(["0110", "000", "1011"].map(bits));
-        let mut places = RowPlaces { rows: VecDeque::from([10..14, 20..27]), chosen: Some(chosen) };
-        let next = |places: &mut RowPlaces, count| {
+        let mut places = RowCursor { rows: VecDeque::from([10..14, 20..27]), chosen: Some(chosen) };
+        let next = |places: &mut RowCursor, count| {
             places.advance(count);
             places.next()
         };
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn without_a_condition_rows_come_one_after_the_other() {
-        let mut places = RowPlaces::new(vec![3..5, 8..10], None);
+        let mut places = RowCursor::new(vec![3..5, 8..10], None);
         places.advance(3);
         assert_eq!(places.next(), Some(9));
         places.end();

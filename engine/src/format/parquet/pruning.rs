@@ -19,17 +19,17 @@ use parquet::basic::Type;
 use parquet::errors::Result as ParquetResult;
 
 use super::columns::adapt;
-use super::predicate::Condition;
+use super::predicate::Predicate;
 
 /// Returns the rows of a file that may meet a condition, in order.
 pub(crate) async fn candidates<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
     file: &F,
     metadata: &ArrowReaderMetadata,
-    condition: &Condition,
+    predicate: &Predicate,
 ) -> ParquetResult<Vec<Range<u64>>> {
-    let parts = split_conjunction(&condition.expr).into_iter().filter_map(|part| {
+    let parts = split_conjunction(&predicate.expr).into_iter().filter_map(|part| {
         let builder =
-            PruningPredicateBuilder::new().with_file_schema(Arc::clone(&condition.schema));
+            PruningPredicateBuilder::new().with_file_schema(Arc::clone(&predicate.schema));
         builder.build(Arc::clone(part))
     });
     let parts: Vec<_> = parts.collect();
@@ -37,9 +37,9 @@ pub(crate) async fn candidates<F: AsyncFileReader + Clone + Send + Unpin + 'stat
     let mut begin = 0;
     for (group, found) in metadata.metadata().row_groups().iter().enumerate() {
         let end = begin + found.num_rows() as u64;
-        let statistics = Statistics { metadata, condition, group, of_pages: None };
+        let statistics = Statistics { metadata, predicate, group, of_pages: None };
         if parts.iter().all(|part| may_be_met(part, &statistics))
-            && !lacks_values(file, metadata, condition, group, &parts).await?
+            && !lacks_values(file, metadata, predicate, group, &parts).await?
         {
             for page in pages(&parts, &statistics, found.num_rows() as usize) {
                 let page = begin + page.start as u64..begin + page.end as u64;
@@ -95,18 +95,18 @@ fn pages(
 async fn lacks_values<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
     file: &F,
     metadata: &ArrowReaderMetadata,
-    condition: &Condition,
+    predicate: &Predicate,
     group: usize,
     parts: &[Arc<PruningPredicate>],
 ) -> ParquetResult<bool> {
-    let statistics = Statistics { metadata, condition, group, of_pages: None };
+    let statistics = Statistics { metadata, predicate, group, of_pages: None };
     let mut filters = BloomFilterStatistics::new();
     let mut has_filters = false;
     for name in parts.iter().flat_map(|part| part.literal_columns()) {
         let Some(converter) = statistics.converter(&name) else { continue };
         let found = converter.arrow_field().data_type();
         let Some(leaf) = converter.parquet_column_index() else { continue };
-        let wanted = condition.schema.field_with_name(&name).map(Field::data_type);
+        let wanted = predicate.schema.field_with_name(&name).map(Field::data_type);
         // What is looked up is hashed as the file has it.
         let is_same =
             |wanted: &DataType| wanted == found || found.is_string() && wanted.is_string();
@@ -129,7 +129,7 @@ async fn lacks_values<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
 #[derive(Clone, Copy)]
 struct Statistics<'a> {
     metadata: &'a ArrowReaderMetadata,
-    condition: &'a Condition,
+    predicate: &'a Predicate,
     group: usize,
     /// The number of pages, where it is about these; `None` for the row group as a whole.
     of_pages: Option<usize>,
@@ -147,7 +147,7 @@ impl<'a> Statistics<'a> {
         let (found, file) = (self.metadata.schema().as_ref(), self.metadata.parquet_schema());
         let converter = StatisticsConverter::try_new(name, found, file).ok()?;
         let leaf = converter.parquet_column_index()?;
-        let wanted = self.condition.schema.field_with_name(name).ok()?;
+        let wanted = self.predicate.schema.field_with_name(name).ok()?;
         let is_ordered = keeps_order(converter.arrow_field().data_type(), wanted.data_type())
             && file.column(leaf).physical_type() != Type::INT96;
         is_ordered.then(|| converter.with_missing_null_counts_as_zero(false))
@@ -189,7 +189,7 @@ impl<'a> Statistics<'a> {
                 Bound::Greatest => converter.row_group_maxes([group]),
             }
         };
-        let wanted = self.condition.schema.field_with_name(&column.name).ok()?;
+        let wanted = self.predicate.schema.field_with_name(&column.name).ok()?;
         adapt(&found.ok()?, wanted.data_type()).ok()
     }
 }

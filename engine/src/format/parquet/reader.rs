@@ -17,11 +17,9 @@ use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
 use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
 
-use super::columns::{
-    adapt_fields, are_same_times, as_read, has_long_times, unit_of_long_times, wanted_leaves,
-};
+use super::columns::{adapt_fields, are_same_times, as_read, has_int96, int96_unit, wanted_leaves};
 use super::fetch::ParquetBytes;
-use super::predicate::{Chooser, Condition, RowPlaces};
+use super::predicate::{Predicate, RecordingFilter, RowCursor};
 use super::pruning::candidates;
 use crate::batch::{TARGET_BATCH_BYTES, TARGET_BATCH_ROWS};
 use crate::error::PARQUET_STORE;
@@ -45,7 +43,7 @@ pub(crate) struct ParquetFile {
     metadata: ArrowReaderMetadata,
     leaves: Vec<usize>,
     /// What rows meet, and the leaves that tell.
-    condition: Option<(Condition, Vec<usize>)>,
+    predicate: Option<(Predicate, Vec<usize>)>,
     /// The rows that may meet it, in order.
     candidates: Vec<Range<u64>>,
 }
@@ -54,7 +52,7 @@ pub(crate) struct ParquetFile {
 pub(crate) struct ParquetRows {
     file: Arc<ParquetFile>,
     rows: Rows,
-    places: RowPlaces,
+    places: RowCursor,
     /// The row before which reading ends.
     end: u64,
     /// What is in memory of the file while it is being read.
@@ -71,11 +69,11 @@ impl ParquetFile {
         meta: ObjectMeta,
         name: &str,
         schema: &SchemaRef,
-        condition: Option<Condition>,
+        predicate: Option<Predicate>,
     ) -> Result<Self> {
         let mut file = ParquetBytes::new(store, meta);
         let pages =
-            if condition.is_some() { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip };
+            if predicate.is_some() { PageIndexPolicy::Optional } else { PageIndexPolicy::Skip };
         let options = ArrowReaderOptions::new().with_page_index_policy(pages);
         let metadata = ArrowReaderMetadata::load_async(&mut file, options);
         let metadata = metadata.await.map_err(|error| opened(name, error))?;
@@ -84,23 +82,23 @@ impl ParquetFile {
                 .map_err(|reason| Error::Invalid(format!("'{name}': {reason}")))
         };
         let all_rows = 0..metadata.metadata().file_metadata().num_rows() as u64;
-        let (condition, candidates) = match condition {
-            Some(condition) => {
-                let rows = candidates(&file, &metadata, &condition).await;
-                let leaves = leaves(&condition.schema)?;
-                (Some((condition, leaves)), rows.map_err(|error| opened(name, error))?)
+        let (predicate, candidates) = match predicate {
+            Some(predicate) => {
+                let rows = candidates(&file, &metadata, &predicate).await;
+                let leaves = leaves(&predicate.schema)?;
+                (Some((predicate, leaves)), rows.map_err(|error| opened(name, error))?)
             }
             None => (None, vec![all_rows]),
         };
         let leaves = leaves(schema)?;
         let (name, schema) = (name.to_owned(), Arc::clone(schema));
-        Ok(Self { name, schema, file, metadata, leaves, condition, candidates })
+        Ok(Self { name, schema, file, metadata, leaves, predicate, candidates })
     }
 
     /// Has each row group of some rows fetched while the one before it is decoded. Not under a condition:
     /// which pages are needed is not known before.
     pub(crate) fn read_ahead(&mut self, rows: &Range<u64>) {
-        if self.condition.is_some() {
+        if self.predicate.is_some() {
             return;
         }
         let metadata = self.metadata.metadata();
@@ -147,8 +145,8 @@ impl ParquetFile {
     pub(crate) fn rows(self: Arc<Self>, range: Range<u64>) -> Result<ParquetRows> {
         let end = range.end.min(self.num_rows());
         let candidates = within(&self.candidates, &(range.start..end));
-        let chooser = self.condition.as_ref().map(|(condition, _)| Chooser::new(condition));
-        let places = RowPlaces::new(candidates.clone(), chooser.as_ref());
+        let chooser = self.predicate.as_ref().map(|(predicate, _)| RecordingFilter::new(predicate));
+        let places = RowCursor::new(candidates.clone(), chooser.as_ref());
         let rows = self.decode(&candidates, chooser).map_err(|error| opened(&self.name, error))?;
         let held_bytes =
             held_bytes(self.metadata.metadata(), &self.all_leaves()) + self.file.ahead_bytes();
@@ -157,23 +155,21 @@ impl ParquetFile {
 
     /// Returns the leaves that are wanted and those of the condition.
     fn all_leaves(&self) -> Vec<usize> {
-        let of_condition = self.condition.iter().flat_map(|(_, leaves)| leaves);
-        let mut leaves: Vec<usize> = self.leaves.iter().chain(of_condition).copied().collect();
+        let of_predicate = self.predicate.iter().flat_map(|(_, leaves)| leaves);
+        let mut leaves: Vec<usize> = self.leaves.iter().chain(of_predicate).copied().collect();
         leaves.sort_unstable();
         leaves.dedup();
         leaves
     }
 
     /// Begins to decode those of some rows that are chosen.
-    fn decode(&self, rows: &[Range<u64>], chooser: Option<Chooser>) -> ParquetResult<Rows> {
-        let of_condition =
-            self.condition.iter().flat_map(|(condition, _)| condition.schema.fields());
-        let fields = self.schema.fields().iter().chain(of_condition).cloned().collect();
-        let unit = unit_of_long_times(&fields);
+    fn decode(&self, rows: &[Range<u64>], chooser: Option<RecordingFilter>) -> ParquetResult<Rows> {
+        let of_predicate =
+            self.predicate.iter().flat_map(|(predicate, _)| predicate.schema.fields());
+        let fields = self.schema.fields().iter().chain(of_predicate).cloned().collect();
+        let unit = int96_unit(&fields);
         let all_leaves = self.all_leaves();
-        if unit != TimeUnit::Nanosecond
-            || !has_long_times(self.metadata.parquet_schema(), &all_leaves)
-        {
+        if unit != TimeUnit::Nanosecond || !has_int96(self.metadata.parquet_schema(), &all_leaves) {
             return self.decode_in(unit, rows, &self.leaves, chooser);
         }
         let in_unit = |unit| self.decode_in(unit, rows, &all_leaves, None);
@@ -190,7 +186,7 @@ impl ParquetFile {
         unit: TimeUnit,
         rows: &[Range<u64>],
         leaves: &[usize],
-        chooser: Option<Chooser>,
+        chooser: Option<RecordingFilter>,
     ) -> ParquetResult<Rows> {
         let (metadata, descriptor) = (self.metadata.metadata(), self.metadata.parquet_schema());
         let schema = as_read(self.metadata.schema(), descriptor, unit);
@@ -207,7 +203,7 @@ impl ParquetFile {
         if let Some(selection) = selection {
             builder = builder.with_row_selection(selection);
         }
-        if let (Some(chooser), Some((_, leaves))) = (chooser, &self.condition) {
+        if let (Some(chooser), Some((_, leaves))) = (chooser, &self.predicate) {
             let choose = ArrowPredicateFn::new(mask(leaves), move |rows| chooser.choose(&rows));
             builder = builder.with_row_filter(RowFilter::new(vec![Box::new(choose)]));
         }

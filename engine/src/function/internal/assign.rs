@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use super::floor_cast::to_coarser;
+use super::floor_cast::floor_cast;
 use crate::Error;
 pub use crate::wording::function_names::ASSIGN;
 use crate::wording::{reason, type_sql};
@@ -80,7 +80,7 @@ fn text(argument: &ColumnarValue) -> Result<String> {
 fn assign(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, String> {
     let told = |error: ArrowError| reason(&DataFusionError::from(error));
     if !to.is_numeric() {
-        return to_coarser(values, to).map_err(told);
+        return floor_cast(values, to).map_err(told);
     }
     let cast = cast_with_options(values, to, &CastOptions::default()).map_err(told)?;
     let lost = if cast.null_count() > values.logical_null_count() {

@@ -8,13 +8,15 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use crate::batch::RowKind;
-use crate::function::udf::Scalar;
+use crate::function::udf::SimpleUdf;
 
 /// The function that is 1 of `+I` and `+U`, -1 of `-U` and `-D`, and fails of all else.
 pub const CHANGE_WEIGHT: &str = "change_weight";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Scalar::new(CHANGE_WEIGHT, &[&[DataType::Utf8View]], |_| DataType::Int64, weights).udf()]
+    vec![
+        SimpleUdf::new(CHANGE_WEIGHT, &[&[DataType::Utf8View]], |_| DataType::Int64, weights).udf(),
+    ]
 }
 
 fn weights(args: &ScalarFunctionArgs) -> Result<ArrayRef> {

@@ -16,22 +16,22 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use crate::function::nested::rebuilt;
+use crate::function::nested::map_leaves;
 pub use crate::wording::function_names::TO_COARSER;
 use crate::wording::type_sql;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Arc::new(ScalarUDF::from(ToCoarser {
+    vec![Arc::new(ScalarUDF::from(FloorCast {
         signature: Signature::any(2, Volatility::Immutable),
     }))]
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct ToCoarser {
+struct FloorCast {
     signature: Signature,
 }
 
-impl ScalarUDFImpl for ToCoarser {
+impl ScalarUDFImpl for FloorCast {
     fn name(&self) -> &'static str {
         TO_COARSER
     }
@@ -61,24 +61,26 @@ impl ScalarUDFImpl for ToCoarser {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let array = args.args[0].to_array(args.number_rows)?;
-        Ok(ColumnarValue::Array(to_coarser(&array, args.return_field.data_type())?))
+        Ok(ColumnarValue::Array(floor_cast(&array, args.return_field.data_type())?))
     }
 }
 
 /// Tells whether a cast makes times coarser, also those inside of rows, arrays and maps.
 #[must_use]
-pub fn gets_coarser(from: &DataType, to: &DataType) -> bool {
+pub fn loses_time_precision(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Timestamp(from, _), DataType::Timestamp(to, _)) => {
             per_second(*from) > per_second(*to)
         }
         (DataType::Struct(from), DataType::Struct(to)) if from.len() == to.len() => {
             let fields = from.iter().zip(to);
-            fields.into_iter().any(|(from, to)| gets_coarser(from.data_type(), to.data_type()))
+            fields
+                .into_iter()
+                .any(|(from, to)| loses_time_precision(from.data_type(), to.data_type()))
         }
         (DataType::List(from), DataType::List(to))
         | (DataType::Map(from, _), DataType::Map(to, _)) => {
-            gets_coarser(from.data_type(), to.data_type())
+            loses_time_precision(from.data_type(), to.data_type())
         }
         _ => false,
     }
@@ -97,12 +99,12 @@ pub(crate) fn per_second(unit: TimeUnit) -> i64 {
 ///
 /// # Errors
 /// Values that the type does not have.
-pub(crate) fn to_coarser(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
-    rebuilt(array, to, &simple_to_coarser)
+pub(crate) fn floor_cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    map_leaves(array, to, &floor_cast_leaf)
 }
 
 /// Does so with values that are no rows, arrays or maps.
-fn simple_to_coarser(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
+fn floor_cast_leaf(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
     match (array.data_type(), to) {
         (DataType::Timestamp(from, _), DataType::Timestamp(unit, _))
             if per_second(*from) > per_second(*unit) =>
@@ -134,7 +136,7 @@ mod tests {
         let micros: ArrayRef = Arc::new(TimestampMicrosecondArray::from(micros));
         let millis = vec![Some(-1), Some(-1), Some(-2), Some(1), None];
         let millis: ArrayRef = Arc::new(TimestampMillisecondArray::from(millis));
-        assert_eq!(&to_coarser(&micros, millis.data_type()).expect("casts"), &millis);
+        assert_eq!(&floor_cast(&micros, millis.data_type()).expect("casts"), &millis);
 
         let list = |items: &ArrayRef| -> ArrayRef {
             let field = Field::new_list_field(items.data_type().clone(), true);
@@ -142,6 +144,6 @@ mod tests {
             Arc::new(ListArray::new(Arc::new(field), offsets, Arc::clone(items), None))
         };
         let expected = list(&millis);
-        assert_eq!(&to_coarser(&list(&micros), expected.data_type()).expect("casts"), &expected);
+        assert_eq!(&floor_cast(&list(&micros), expected.data_type()).expect("casts"), &expected);
     }
 }

@@ -19,7 +19,7 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{Body, Returns, Scalar};
+use crate::function::udf::{Body, Returns, SimpleUdf};
 use crate::time::nanos_of_unit;
 
 /// Returns how long an interval or duration is, in nanoseconds.
@@ -42,7 +42,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         of_lengths(INTERVAL_LENGTH, |_| LENGTH, lengths_of),
         in_days_function(),
-        Scalar::new(
+        SimpleUdf::new(
             INTERVAL_KEY,
             &[&[INTERVAL]],
             |_| KEY,
@@ -52,7 +52,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
             },
         )
         .udf(),
-        Scalar::new(
+        SimpleUdf::new(
             INTERVAL_OF_KEY,
             &[&[KEY]],
             |_| INTERVAL,
@@ -79,7 +79,7 @@ fn of_lengths(name: &'static str, returns: Returns, body: Body) -> Arc<ScalarUDF
     let durations = units.map(|unit| [DataType::Duration(unit)]);
     let mut lengths: Vec<&[DataType]> = vec![&[INTERVAL]];
     lengths.extend(durations.iter().map(<[DataType; 1]>::as_slice));
-    Scalar::new(name, &lengths, returns, body).udf()
+    SimpleUdf::new(name, &lengths, returns, body).udf()
 }
 
 /// Returns how long an interval is, in nanoseconds.

@@ -8,7 +8,7 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{Scalar, Texts};
+use crate::function::udf::{SimpleUdf, Strings};
 
 /// Makes a pattern of LIKE with an escape character one that is escaped with backslashes, which is
 /// what LIKE knows.
@@ -16,11 +16,11 @@ pub const LIKE_PATTERN: &str = "like_pattern";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     const TEXT: DataType = DataType::Utf8View;
-    vec![Scalar::new(LIKE_PATTERN, &[&[TEXT, TEXT]], |_| TEXT, like_patterns).udf()]
+    vec![SimpleUdf::new(LIKE_PATTERN, &[&[TEXT, TEXT]], |_| TEXT, like_patterns).udf()]
 }
 
 fn like_patterns(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let (patterns, escapes) = (Texts::new(args, 0)?, Texts::new(args, 1)?);
+    let (patterns, escapes) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let mut out = StringViewBuilder::with_capacity(args.number_rows);
     let mut escaped = String::new();
     for row in 0..args.number_rows {

@@ -17,7 +17,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use crate::function::nested::rebuilt;
+use crate::function::nested::map_leaves;
 pub use crate::wording::function_names::EQUAL_FLOATS;
 pub use crate::wording::function_names::EQUAL_NANS;
 
@@ -70,7 +70,7 @@ impl ScalarUDFImpl for EqualFloats {
         // The sum of -0.0 and 0.0 is 0.0, and adding -0.0 changes nothing.
         let zero = if self.name == EQUAL_FLOATS { 0.0 } else { -0.0 };
         let simple = |array: &ArrayRef, _: &DataType| Ok(equal_floats(array, zero));
-        Ok(ColumnarValue::Array(rebuilt(&array, array.data_type(), &simple)?))
+        Ok(ColumnarValue::Array(map_leaves(&array, array.data_type(), &simple)?))
     }
 }
 

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use crate::function::nested::rebuilt;
+use crate::function::nested::map_leaves;
 pub use crate::wording::function_names::RENAME_FIELDS;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -84,7 +84,7 @@ fn renamed_field(from: &FieldRef, to: &FieldRef) -> FieldRef {
 
 /// Gives the same values a type that differs in names only.
 fn rename(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
-    rebuilt(array, to, &|value, _| Ok(Arc::clone(value)))
+    map_leaves(array, to, &|value, _| Ok(Arc::clone(value)))
 }
 
 #[cfg(test)]

@@ -22,20 +22,20 @@ static NEXT: AtomicU64 = AtomicU64::new(0);
 
 /// Tells whether each call of a function has values of its own. Those of the current time have one per row.
 #[must_use]
-pub fn is_drawn(function: &ScalarUDF) -> bool {
+pub fn is_non_deterministic(function: &ScalarUDF) -> bool {
     function.signature().volatility == Volatility::Volatile && !is_current_time(function.name())
 }
 
 /// Returns a function as one call of a text has it.
-pub fn function_of_call(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    if !is_drawn(&function) {
+pub fn with_new_call_number(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    if !is_non_deterministic(&function) {
         return function;
     }
     numbered(function, NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Makes another call of one, for a query that is used once more. Its columns keep their names.
-pub fn called_again(call: &ScalarUDF) -> Option<Arc<ScalarUDF>> {
+pub fn renumbered(call: &ScalarUDF) -> Option<Arc<ScalarUDF>> {
     let NumberedCall { function, written, .. } = call.inner().downcast_ref::<NumberedCall>()?;
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let again = NumberedCall { function: Arc::clone(function), number, written: *written };

@@ -11,14 +11,14 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use crate::function::internal::floor_cast::per_second;
-use crate::function::udf::called_by;
+use crate::function::udf::with_invoke;
 
 const NANOSECONDS: i64 = 1_000_000_000;
 const NANOSECONDS_PER_DAY: i64 = 86_400 * NANOSECONDS;
 
 /// Mends the function, if it is this one.
-pub(crate) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    if udf.name() == "date_bin" { called_by(call, udf) } else { udf }
+pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    if udf.name() == "date_bin" { with_invoke(call, udf) } else { udf }
 }
 
 fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
 };
 
-use crate::function::internal::floor_cast::to_coarser;
+use crate::function::internal::floor_cast::floor_cast;
 use crate::function::scalar::datetime::calendar::counts_of_numbers;
 use crate::wording::type_sql;
 
@@ -92,7 +92,7 @@ impl ScalarUDFImpl for Epoch {
         let counts = if found.is_numeric() {
             cast(&counts_of_numbers(&array, self.unit, |_| Some(1))?, &self.counted())?
         } else {
-            to_coarser(&cast_date(&array)?, &self.counted())?
+            floor_cast(&cast_date(&array)?, &self.counted())?
         };
         Ok(ColumnarValue::Array(checked_cast(&counts, &self.returns)?))
     }
@@ -109,7 +109,7 @@ impl Epoch {
         let returned = self.inner.return_type(&types)?;
         let return_field = Arc::new(Field::new(self.name(), returned, true));
         let times = self.inner.invoke_with_args(ScalarFunctionArgs { return_field, ..args })?;
-        Ok(ColumnarValue::Array(to_coarser(&times.into_array(rows)?, &self.returns)?))
+        Ok(ColumnarValue::Array(floor_cast(&times.into_array(rows)?, &self.returns)?))
     }
 }
 

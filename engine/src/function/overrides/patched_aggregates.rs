@@ -34,15 +34,15 @@ pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
         other => sliding::has(other),
     };
     let wrong = all_default_aggregate_functions().into_iter().filter(is_wrong);
-    wrong.map(|inner| Arc::new(AggregateUDF::from(Mended { inner }))).collect()
+    wrong.map(|inner| Arc::new(AggregateUDF::from(PatchedAggregate { inner }))).collect()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Mended {
+struct PatchedAggregate {
     inner: Arc<AggregateUDF>,
 }
 
-impl Mended {
+impl PatchedAggregate {
     /// Tells whether it is MAX or MIN, where it is one of them and of rows or arrays.
     fn picks_nested(&self, result: &DataType) -> Option<bool> {
         self.is_descending().filter(|_| result.is_nested())
@@ -101,7 +101,7 @@ impl Accumulator for PopulationSpread {
     }
 }
 
-impl AggregateUDFImpl for Mended {
+impl AggregateUDFImpl for PatchedAggregate {
     fn name(&self) -> &str {
         self.inner.name()
     }

@@ -9,7 +9,7 @@ use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Int64Type};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{Scalar, called_by};
+use crate::function::udf::{SimpleUdf, with_invoke};
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let kinds = [
@@ -26,7 +26,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
         .flat_map(|kind| [vec![kind.clone()], vec![kind, DataType::Int64]])
         .collect();
     let lists: Vec<&[DataType]> = lists.iter().map(Vec::as_slice).collect();
-    vec![Scalar::strict("trunc", &lists, |types| types[0].clone(), truncated).udf()]
+    vec![SimpleUdf::strict("trunc", &lists, |types| types[0].clone(), truncated).udf()]
 }
 
 fn truncated(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
@@ -130,8 +130,8 @@ impl Scale {
 }
 
 /// Puts ROUND as it should be in the place of DataFusion's.
-pub(crate) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    if udf.name() == "round" { called_by(round, udf) } else { udf }
+pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    if udf.name() == "round" { with_invoke(round, udf) } else { udf }
 }
 
 fn round(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {

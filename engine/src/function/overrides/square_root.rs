@@ -7,11 +7,11 @@ use arrow::datatypes::{DataType, Float64Type};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::Scalar;
+use crate::function::udf::SimpleUdf;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let number = DataType::Float64;
-    vec![Scalar::new("sqrt", &[&[number]], |_| DataType::Float64, square_roots).udf()]
+    vec![SimpleUdf::new("sqrt", &[&[number]], |_| DataType::Float64, square_roots).udf()]
 }
 
 fn square_roots(args: &ScalarFunctionArgs) -> Result<ArrayRef> {

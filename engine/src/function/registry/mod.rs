@@ -57,15 +57,16 @@ pub fn registry(clock: &ClockRef) -> Registry {
         expr_planners,
     };
     for udf in SessionStateDefaults::default_scalar_functions() {
-        let udf = date_trunc::of_scalar(date_bin::of_scalar(size_limit::of_scalar(udf)));
-        registry.add_scalar(&rounding::of_scalar(sql_types::of_scalar(udf)));
+        let udf = date_trunc::wrap_scalar(date_bin::wrap_scalar(size_limit::wrap_scalar(udf)));
+        registry.add_scalar(&rounding::wrap_scalar(sql_types::wrap_scalar(udf)));
     }
     let aggregates = SessionStateDefaults::default_aggregate_functions();
-    for udf in aggregates.into_iter().map(sql_types::of_aggregate).chain(percentile::functions()) {
+    for udf in aggregates.into_iter().map(sql_types::wrap_aggregate).chain(percentile::functions())
+    {
         insert(&mut registry.aggregate, udf.name(), udf.aliases(), &udf);
     }
     let windows = SessionStateDefaults::default_window_functions();
-    for udf in windows.into_iter().map(sql_types::of_window).chain(session_parts()) {
+    for udf in windows.into_iter().map(sql_types::wrap_window).chain(session_parts()) {
         insert(&mut registry.window, udf.name(), udf.aliases(), &udf);
     }
     for udf in super::aggregates() {

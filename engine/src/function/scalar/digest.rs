@@ -14,15 +14,15 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use sha1::{Digest, Sha1};
 
 use super::datetime::conversion::TEXT;
-use crate::function::udf::Scalar;
+use crate::function::udf::SimpleUdf;
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let function = |name, body| {
         let takes: &[&[DataType]] = &[&[TEXT], &[DataType::Binary]];
-        Scalar::new(name, takes, |_| TEXT, body).udf()
+        SimpleUdf::new(name, takes, |_| TEXT, body).udf()
     };
     let takes: &[&[DataType]] = &[&[TEXT, DataType::Int64], &[DataType::Binary, DataType::Int64]];
-    let of_length = Scalar::new("sha2", takes, |_| TEXT, sha2_of_length);
+    let of_length = SimpleUdf::new("sha2", takes, |_| TEXT, sha2_of_length);
     vec![
         function("sha1", sha1_digits),
         function("sha224", sha2_digits::<224>),

@@ -20,7 +20,7 @@ use datafusion::logical_expr::{
 };
 
 use crate::function::internal::interval_order::in_days_function;
-use crate::function::udf::Scalar;
+use crate::function::udf::SimpleUdf;
 use crate::time::DAY_MS;
 pub(crate) use crate::wording::function_names::INTERVAL_TIMES;
 
@@ -31,7 +31,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 fn times_function() -> Arc<ScalarUDF> {
-    Scalar::strict(INTERVAL_TIMES, &[&[INTERVAL, DataType::Int64]], |_| INTERVAL, times).udf()
+    SimpleUdf::strict(INTERVAL_TIMES, &[&[INTERVAL, DataType::Int64]], |_| INTERVAL, times).udf()
 }
 
 fn times(args: &ScalarFunctionArgs) -> Result<ArrayRef> {

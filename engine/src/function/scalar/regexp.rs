@@ -11,8 +11,8 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use regex::{CaptureLocations, Regex};
 
-use crate::function::pattern_cache::Lately;
-use crate::function::udf::{Check, Integers, Scalar, Texts};
+use crate::function::pattern_cache::PatternCache;
+use crate::function::udf::{Check, Integers, SimpleUdf, Strings};
 
 const TEXT: DataType = DataType::Utf8View;
 
@@ -22,17 +22,17 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let texts = |_: &[DataType]| DataType::List(Arc::new(Field::new_list_field(TEXT, true)));
     let group: &[DataType] = &[TEXT, TEXT, DataType::Int64];
     vec![
-        Scalar::new("regexp_extract", &[pattern, group], |_| TEXT, regexp_extract)
+        SimpleUdf::new("regexp_extract", &[pattern, group], |_| TEXT, regexp_extract)
             .checking(1, check)
             .udf(),
-        Scalar::strict("regexp_match", &[pattern, &[TEXT, TEXT, TEXT]], texts, regexp_match)
+        SimpleUdf::strict("regexp_match", &[pattern, &[TEXT, TEXT, TEXT]], texts, regexp_match)
             .checking(1, check)
             .udf(),
     ]
 }
 
 thread_local! {
-    static COMPILED: RefCell<Lately<Regex>> = const { RefCell::new(Lately::new()) };
+    static COMPILED: RefCell<PatternCache<Regex>> = const { RefCell::new(PatternCache::new()) };
 }
 
 /// Returns an expression, compiled once per thread while it is in use.
@@ -107,14 +107,14 @@ impl Extractor {
 /// REGEXP_EXTRACT(text, expression [, group]): what the group, from 1, of the first match holds;
 /// group 0 is the whole match. Null where there is no match or no such group.
 fn regexp_extract(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let (texts, patterns) = (Texts::new(args, 0)?, Texts::new(args, 1)?);
+    let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let groups = match args.args.len() {
         2 => Integers::Scalar(Some(0)),
         _ => Integers::new(args, 2)?,
     };
     let mut out = StringViewBuilder::with_capacity(args.number_rows);
     let mut literal = match patterns {
-        Texts::Scalar(Some(pattern)) => Some(Extractor::new(pattern)?),
+        Strings::Scalar(Some(pattern)) => Some(Extractor::new(pattern)?),
         _ => None,
     };
     for row in 0..args.number_rows {
@@ -134,14 +134,14 @@ fn regexp_extract(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
 /// REGEXP_MATCH(text, expression [, flags]): the groups of the first match, null for one that took
 /// no part; the whole match where there are no groups; null where there is no match.
 fn regexp_match(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let (texts, patterns) = (Texts::new(args, 0)?, Texts::new(args, 1)?);
+    let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let flags = match args.args.len() {
-        2 => Texts::Scalar(Some("")),
-        _ => Texts::new(args, 2)?,
+        2 => Strings::Scalar(Some("")),
+        _ => Strings::new(args, 2)?,
     };
     let mut out = ListBuilder::new(StringViewBuilder::new());
     let mut literal = match (patterns, flags) {
-        (Texts::Scalar(Some(pattern)), Texts::Scalar(flags)) => {
+        (Strings::Scalar(Some(pattern)), Strings::Scalar(flags)) => {
             Some(Extractor::with_flags(pattern, flags)?)
         }
         _ => None,

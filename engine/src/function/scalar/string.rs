@@ -7,7 +7,7 @@ use arrow::datatypes::DataType;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
-use crate::function::udf::{Integers, Scalar, Texts};
+use crate::function::udf::{Integers, SimpleUdf, Strings};
 
 const TEXT: DataType = DataType::Utf8View;
 
@@ -15,26 +15,28 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let integer: &[DataType] = &[TEXT, TEXT, DataType::Int64];
     let boolean = |_: &[DataType]| DataType::Boolean;
     vec![
-        Scalar::new("split_index", &[integer], |_| TEXT, split_index).udf(),
-        Scalar::new("locate", &[&integer[..2], integer], |_| DataType::Int32, locate).udf(),
-        Scalar::new("is_alpha", &[&[TEXT]], boolean, |args| {
+        SimpleUdf::new("split_index", &[integer], |_| TEXT, split_index).udf(),
+        SimpleUdf::new("locate", &[&integer[..2], integer], |_| DataType::Int32, locate).udf(),
+        SimpleUdf::new("is_alpha", &[&[TEXT]], boolean, |args| {
             all_characters(args, char::is_alphabetic)
         })
         .udf(),
-        Scalar::new("is_digit", &[&[TEXT]], boolean, |args| all_characters(args, char::is_numeric))
-            .udf(),
-        Scalar::new("is_decimal", &[&[TEXT]], boolean, is_decimal).udf(),
+        SimpleUdf::new("is_digit", &[&[TEXT]], boolean, |args| {
+            all_characters(args, char::is_numeric)
+        })
+        .udf(),
+        SimpleUdf::new("is_decimal", &[&[TEXT]], boolean, is_decimal).udf(),
     ]
 }
 
 /// SPLIT_INDEX(text, delimiter, index): the part with this number, from 0; null where there is
 /// none. Delimiters next to each other have an empty part between them.
 fn split_index(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let (texts, delimiters) = (Texts::new(args, 0)?, Texts::new(args, 1)?);
+    let (texts, delimiters) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let indices = Integers::new(args, 2)?;
     let mut out = StringViewBuilder::with_capacity(args.number_rows);
     let literal = (delimiters, indices);
-    if let (Texts::Scalar(Some(delimiter)), Integers::Scalar(Some(index))) = literal
+    if let (Strings::Scalar(Some(delimiter)), Integers::Scalar(Some(index))) = literal
         && let ([delimiter], Ok(index)) = (delimiter.as_bytes(), usize::try_from(index))
     {
         // The usual case: one ASCII character, which no other character contains.
@@ -106,7 +108,7 @@ fn split<'t>(text: &'t str, delimiter: &str, index: usize) -> Option<&'t str> {
 /// LOCATE(wanted, text [, start]): the position of the first occurrence, from 1 in characters; 0
 /// where there is none.
 fn locate(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let (wanted, texts) = (Texts::new(args, 0)?, Texts::new(args, 1)?);
+    let (wanted, texts) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let starts = match args.args.len() {
         2 => Integers::Scalar(Some(1)),
         _ => Integers::new(args, 2)?,
@@ -133,7 +135,7 @@ fn position(wanted: &str, text: &str, start: i64) -> i32 {
 }
 
 fn all_characters(args: &ScalarFunctionArgs, is_fine: fn(char) -> bool) -> Result<ArrayRef> {
-    let texts = Texts::new(args, 0)?;
+    let texts = Strings::new(args, 0)?;
     let fine = |text: &str| !text.is_empty() && text.chars().all(is_fine);
     let array: BooleanArray =
         (0..args.number_rows).map(|row| Some(texts.get(row).is_some_and(fine))).collect();
@@ -141,7 +143,7 @@ fn all_characters(args: &ScalarFunctionArgs, is_fine: fn(char) -> bool) -> Resul
 }
 
 fn is_decimal(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let texts = Texts::new(args, 0)?;
+    let texts = Strings::new(args, 0)?;
     let fine = |text: &str| text.parse::<f64>().is_ok_and(f64::is_finite);
     let array: BooleanArray =
         (0..args.number_rows).map(|row| Some(texts.get(row).is_some_and(fine))).collect();

@@ -32,7 +32,7 @@ use crate::time::{DAY_MS, nanos_of_unit};
 /// A call with all that it says of its frames. As a function it takes the arguments of the call, then the condition of
 /// its FILTER, then what it is ordered by.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Reframed {
+pub(crate) struct FramedCall {
     pub(crate) function: WindowFunctionDefinition,
     pub(crate) distinct: bool,
     pub(crate) frame: WindowFrame,
@@ -40,7 +40,7 @@ pub(crate) struct Reframed {
     pub(crate) output: FieldRef,
 }
 
-impl Reframed {
+impl FramedCall {
     /// Returns the function that stands in for the call; `None` where DataFusion computes it right.
     pub(crate) fn stand_in(self) -> Option<WindowFunctionDefinition> {
         let name = aggregate_name(self.function.name());
@@ -54,7 +54,7 @@ impl Reframed {
             }
         };
         let signature = Signature::variadic_any(Volatility::Immutable);
-        is_needed.then(|| Arc::new(WindowUDF::from(StandIn(self, signature))).into())
+        is_needed.then(|| Arc::new(WindowUDF::from(Fallback(self, signature))).into())
     }
 
     fn has_months(&self) -> bool {
@@ -123,9 +123,9 @@ fn reach(bound: &WindowFrameBound) -> IntervalMonthDayNano {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct StandIn(Reframed, Signature);
+struct Fallback(FramedCall, Signature);
 
-impl WindowUDFImpl for StandIn {
+impl WindowUDFImpl for Fallback {
     fn name(&self) -> &str {
         self.0.function.name()
     }
@@ -175,7 +175,7 @@ impl WindowUDFImpl for StandIn {
 
 #[derive(Debug)]
 struct Evaluator {
-    call: Reframed,
+    call: FramedCall,
     function: Function,
 }
 

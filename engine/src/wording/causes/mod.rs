@@ -5,12 +5,12 @@ mod tests;
 
 use arrow::datatypes::DataType;
 
-use super::sentence::Ours::{self, Made, Words};
+use super::sentence::Rewrite::{self, Made, Words};
 use super::sentence::{filled, holes};
 use super::{type_sql, with_sql_types};
 
 /// Says a failure in SQL's words, where it is one of those that are known.
-pub(super) fn in_short(message: &str) -> Option<String> {
+pub(super) fn translate(message: &str) -> Option<String> {
     known(message).map(|(_, said)| said)
 }
 
@@ -27,7 +27,7 @@ pub(super) fn known(message: &str) -> Option<(usize, String)> {
 }
 
 /// What they say, and what is said instead.
-pub(super) const KNOWN: &[(&str, Ours<String>)] = &[
+pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
     // Texts are read with more digits than the type has.
     ("Cannot cast string {} to value of Decimal", Words("cannot cast {0r} to DECIMAL")),
     ("Cannot cast string {} to value of {} type", Words("cannot cast {0r} to {1}")),

@@ -7,7 +7,7 @@ use datafusion::error::DataFusionError;
 use datafusion::prelude::{SessionConfig, SessionContext};
 
 use super::{KNOWN, known};
-use crate::wording::{is_foreign, reason, tidy};
+use crate::wording::{has_jargon, reason, tidy};
 
 /// Statements that DataFusion refuses by their values, with what is said.
 const STATEMENTS: &[(&str, &str)] = &[
@@ -240,6 +240,6 @@ async fn every_failure_that_is_known_is_told_in_sqls_words() {
     let never = KNOWN.iter().enumerate().filter(|(index, _)| !hit.contains(index));
     wrong.extend(never.map(|(_, (theirs, _))| format!("never said: {theirs}")));
     let expected = STATEMENTS.iter().chain(MESSAGES).map(|(_, expected)| *expected);
-    wrong.extend(expected.filter(|said| is_foreign(said)).map(|said| format!("foreign: {said}")));
+    wrong.extend(expected.filter(|said| has_jargon(said)).map(|said| format!("foreign: {said}")));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

@@ -11,11 +11,11 @@ use object_store::path::Path;
 use object_store::{ObjectStore as _, PutMode};
 use serde_json::{Value, json};
 
-use super::packs::{self, FOLDER, Numbers};
+use super::packs::{self, CommitRange, FOLDER};
 use super::record::{Author, Change, Commit, TableFile, VERSION};
 use super::version::check_version;
 use crate::connector::CommitId;
-use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::time::TimestampMs;
 use crate::{Epoch, Error, Generation, OperatorId, Result};
 
@@ -79,10 +79,10 @@ impl LogEnd {
     }
 
     /// Tells whether the last commit that is known is still there: the table may have been removed.
-    pub(crate) async fn is_there(&self, place: &Place) -> Result<bool> {
+    pub(crate) async fn is_there(&self, root: &TableRoot) -> Result<bool> {
         let Some(last) = self.next.checked_sub(1) else { return Ok(true) };
-        for file in Numbers::holders_of(last) {
-            if place.head(&path_of(place, file)).await?.is_some() {
+        for file in CommitRange::holders_of(last) {
+            if root.head(&path_of(root, file)).await?.is_some() {
                 return Ok(true);
             }
         }
@@ -124,20 +124,24 @@ impl LogEnd {
 
     /// Publishes a commit that replaces no files under the next free number, unless its author has
     /// done so already. Returns the number.
-    pub(crate) async fn publish(&mut self, place: &Place, commit: &Commit) -> Result<Option<u64>> {
+    pub(crate) async fn publish(
+        &mut self,
+        root: &TableRoot,
+        commit: &Commit,
+    ) -> Result<Option<u64>> {
         loop {
             if commit.author.as_ref().is_some_and(|author| self.contains(author)) {
                 return Ok(None);
             }
             let number = self.next;
-            if create(place, Numbers::one(number), &commit.to_json()).await? {
-                if !was_packed(place, number).await? {
+            if create(root, CommitRange::one(number), &commit.to_json()).await? {
+                if !was_packed(root, number).await? {
                     self.note(number, commit);
                     return Ok(Some(number));
                 }
-                *self = CommitLog::list(place, Since::Beginning).await?.end;
+                *self = CommitLog::list(root, Since::Beginning).await?.end;
             } else {
-                self.catch_up(place).await?;
+                self.catch_up(root).await?;
             }
             if commit.author.is_none() {
                 // Another job has made the first commit.
@@ -147,15 +151,15 @@ impl LogEnd {
     }
 
     /// Reads the commits of others.
-    async fn catch_up(&mut self, place: &Place) -> Result<()> {
+    async fn catch_up(&mut self, root: &TableRoot) -> Result<()> {
         let before = self.next;
-        while let Some(commits) = read(place, Numbers::one(self.next)).await? {
+        while let Some(commits) = read(root, CommitRange::one(self.next)).await? {
             for (number, commit) in &commits {
                 self.note(*number, commit);
             }
         }
         if self.next == before {
-            *self = CommitLog::list(place, Since::Beginning).await?.end;
+            *self = CommitLog::list(root, Since::Beginning).await?.end;
         }
         Ok(())
     }
@@ -166,11 +170,11 @@ impl CommitLog {
     /// of one that is not there any more, if so: then nothing has been read.
     pub(crate) async fn read_on(
         &mut self,
-        place: &Place,
+        root: &TableRoot,
         names: impl Iterator<Item = &String>,
         since: Since,
     ) -> Result<Option<String>> {
-        let files: BTreeSet<_> = names.filter_map(|name| Numbers::of_name(name)).collect();
+        let files: BTreeSet<_> = names.filter_map(|name| CommitRange::of_name(name)).collect();
         let last = self.end.next.checked_sub(1);
         if last.is_some_and(|last| !packs::holds(&files, last)) {
             // The table was removed and made anew.
@@ -179,7 +183,7 @@ impl CommitLog {
         let cover = packs::cover(&files, self.end.next);
         for skipped in packs::gaps(&cover, self.end.next) {
             // A listing is not atomic: it may miss a new commit and still have the next one.
-            if place.head(&path_of(place, skipped)).await?.is_some() {
+            if root.head(&path_of(root, skipped)).await?.is_some() {
                 return Ok(Some(skipped.name()));
             }
         }
@@ -191,7 +195,7 @@ impl CommitLog {
                 .split_at(rest.len().saturating_sub(newest_first.len().clamp(1, READS_AT_ONCE)));
             rest = older;
             let found =
-                futures::future::try_join_all(files.iter().map(|file| read(place, *file))).await?;
+                futures::future::try_join_all(files.iter().map(|file| read(root, *file))).await?;
             for (file, commits) in files.iter().zip(found).rev() {
                 let Some(commits) = commits else { return Ok(Some(file.name())) };
                 if since == Since::LastOverwrite
@@ -218,18 +222,18 @@ impl CommitLog {
     }
 
     /// Lists and reads the commits of a table.
-    pub(crate) async fn list(place: &Place, since: Since) -> Result<Self> {
-        let folder = place.path.clone().join(FOLDER);
+    pub(crate) async fn list(root: &TableRoot, since: Since) -> Result<Self> {
+        let folder = root.path.clone().join(FOLDER);
         let mut gone = None;
         for _ in 0..LISTINGS_MAX {
             let mut log = Self::default();
-            gone = log.read_on(place, place.list(&folder).await?.keys(), since).await?;
+            gone = log.read_on(root, root.list(&folder).await?.keys(), since).await?;
             if gone.is_none() {
                 return Ok(log);
             }
         }
         let name = gone.unwrap_or_default();
-        Err(Error::Invalid(format!("'{}' lacks its commit {name}", place.url())))
+        Err(Error::Invalid(format!("'{}' lacks its commit {name}", root.url())))
     }
 
     /// Returns what has to be known to add a commit.
@@ -242,13 +246,17 @@ impl CommitLog {
     }
 
     /// Publishes a commit as [`LogEnd::publish`] does.
-    pub(crate) async fn publish(&mut self, place: &Place, commit: Commit) -> Result<Option<u64>> {
+    pub(crate) async fn publish(
+        &mut self,
+        root: &TableRoot,
+        commit: Commit,
+    ) -> Result<Option<u64>> {
         let expected = self.end.next;
-        let number = self.end.publish(place, &commit).await?;
+        let number = self.end.publish(root, &commit).await?;
         if number == Some(expected) {
             self.commits.push((expected, commit));
         } else {
-            *self = Self::list(place, Since::Beginning).await?;
+            *self = Self::list(root, Since::Beginning).await?;
         }
         Ok(number)
     }
@@ -257,21 +265,21 @@ impl CommitLog {
     /// job has taken that number, it reads the new commits and returns `None`.
     pub(crate) async fn try_publish(
         &mut self,
-        place: &Place,
+        root: &TableRoot,
         commit: Commit,
     ) -> Result<Option<u64>> {
         let number = self.end.next;
         let roll_backs = (commit.change == Change::Overwrite).then(|| self.end.roll_backs.clone());
         let commit = Commit { roll_backs, ..commit };
-        if create(place, Numbers::one(number), &commit.to_json()).await?
-            && !was_packed(place, number).await?
+        if create(root, CommitRange::one(number), &commit.to_json()).await?
+            && !was_packed(root, number).await?
         {
             self.add(number, commit);
             return Ok(Some(number));
         }
-        let files = place.list(&place.path.clone().join(FOLDER)).await?;
-        if self.read_on(place, files.keys(), Since::Beginning).await?.is_some() {
-            *self = Self::list(place, Since::Beginning).await?;
+        let files = root.list(&root.path.clone().join(FOLDER)).await?;
+        if self.read_on(root, files.keys(), Since::Beginning).await?.is_some() {
+            *self = Self::list(root, Since::Beginning).await?;
         }
         Ok(None)
     }
@@ -295,7 +303,7 @@ impl CommitLog {
         let mut reached_ms = TimestampMs::MIN;
         for (_, commit) in self.standing() {
             let (Some(author), Some(times)) = (&commit.author, commit.times) else { continue };
-            let is_own = author.is_beside(&this);
+            let is_own = author.is_same_sink(&this);
             if !is_own || !id.includes(Generation(author.generation), Epoch(author.epoch)) {
                 continue;
             }
@@ -383,26 +391,26 @@ fn names<'a>(commits: impl Iterator<Item = &'a Commit>) -> Vec<&'a str> {
     commits.flat_map(|commit| &commit.files).map(|file| file.name.as_str()).collect()
 }
 
-fn path_of(place: &Place, file: Numbers) -> Path {
-    place.path.clone().join(FOLDER).join(file.name())
+fn path_of(root: &TableRoot, file: CommitRange) -> Path {
+    root.path.clone().join(FOLDER).join(file.name())
 }
 
-async fn create(place: &Place, file: Numbers, content: &Value) -> Result<bool> {
-    let path = path_of(place, file);
-    match place.store.put_opts(&path, content.to_string().into(), PutMode::Create.into()).await {
+async fn create(root: &TableRoot, file: CommitRange, content: &Value) -> Result<bool> {
+    let path = path_of(root, file);
+    match root.store.put_opts(&path, content.to_string().into(), PutMode::Create.into()).await {
         Ok(_) => Ok(true),
         Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-        Err(error) => Err(Error::storage(format!("create '{}'", place.display(&path)), error)),
+        Err(error) => Err(Error::storage(format!("create '{}'", root.display(&path)), error)),
     }
 }
 
 /// Reads a commit or a pack of them; `None` where the file is not there.
-async fn read(place: &Place, file: Numbers) -> Result<Option<Vec<(u64, Commit)>>> {
-    let path = path_of(place, file);
-    let Some(bytes) = place.get(&path).await? else { return Ok(None) };
+async fn read(root: &TableRoot, file: CommitRange) -> Result<Option<Vec<(u64, Commit)>>> {
+    let path = path_of(root, file);
+    let Some(bytes) = root.get(&path).await? else { return Ok(None) };
     let value = serde_json::from_slice::<Value>(&bytes).ok();
     if let Some(value) = &value {
-        check_version(value, VERSION, &format!("the commit '{}'", place.display(&path)))?;
+        check_version(value, VERSION, &format!("the commit '{}'", root.display(&path)))?;
     }
     let commits = value.as_ref().and_then(|value| {
         if file.first == file.last {
@@ -413,27 +421,27 @@ async fn read(place: &Place, file: Numbers) -> Result<Option<Vec<(u64, Commit)>>
             .map(|commit| Some((commit.get("number")?.as_u64()?, Commit::of_json(commit)?)))
             .collect()
     });
-    let damaged = || Error::Invalid(format!("'{}' is no commit", place.display(&path)));
+    let damaged = || Error::Invalid(format!("'{}' is no commit", root.display(&path)));
     commits.ok_or_else(damaged).map(Some)
 }
 
 /// Tells whether a pack has the number of a commit that was just published, and deletes that one's file if so. Either
 /// others have packed it at once, or the number was given, packed and freed while this process slept: the pack
 /// says which.
-async fn was_packed(place: &Place, number: u64) -> Result<bool> {
-    let packs = Numbers::packs_of(number).map(|pack| path_of(place, pack)).collect::<Vec<_>>();
-    let packs = futures::future::try_join_all(packs.iter().map(|pack| place.head(pack))).await?;
+async fn was_packed(root: &TableRoot, number: u64) -> Result<bool> {
+    let packs = CommitRange::packs_of(number).map(|pack| path_of(root, pack)).collect::<Vec<_>>();
+    let packs = futures::future::try_join_all(packs.iter().map(|pack| root.head(pack))).await?;
     if packs.iter().all(Option::is_none) {
         return Ok(false);
     }
-    place.delete(vec![path_of(place, Numbers::one(number))]).await?;
+    root.delete(vec![path_of(root, CommitRange::one(number))]).await?;
     Ok(true)
 }
 
 /// Packs the commits that one completes a pack of, and deletes what older packs have replaced.
-pub(crate) async fn pack(place: &Place, number: u64) -> Result<()> {
-    for pack in Numbers::packs_due(number) {
-        let commits = packs::without_effectless(read_parts(place, pack).await?);
+pub(crate) async fn pack(root: &TableRoot, number: u64) -> Result<()> {
+    for pack in CommitRange::packs_due(number) {
+        let commits = packs::compacted(read_parts(root, pack).await?);
         let version = commits.iter().map(|(_, commit)| commit.version()).max().unwrap_or(1);
         let commits = commits.into_iter().map(|(number, commit)| {
             let mut json = commit.to_json();
@@ -441,23 +449,23 @@ pub(crate) async fn pack(place: &Place, number: u64) -> Result<()> {
             json
         });
         let content = json!({ "version": version, "commits": commits.collect::<Vec<_>>() });
-        create(place, pack, &content).await?;
+        create(root, pack, &content).await?;
     }
-    if Numbers::packs_due(number).next().is_none() {
+    if CommitRange::packs_due(number).next().is_none() {
         return Ok(());
     }
-    let files = place.list(&place.path.clone().join(FOLDER)).await?;
-    place.delete(packs::replaced(&files)).await
+    let files = root.list(&root.path.clone().join(FOLDER)).await?;
+    root.delete(packs::replaced(&files)).await
 }
 
 /// Reads the commits of a pack that is not there from smaller ones, as far as there are such.
-async fn read_parts(place: &Place, pack: Numbers) -> Result<Vec<(u64, Commit)>> {
+async fn read_parts(root: &TableRoot, pack: CommitRange) -> Result<Vec<(u64, Commit)>> {
     let mut commits = Vec::new();
     for part in pack.parts() {
-        match read(place, part).await? {
+        match read(root, part).await? {
             Some(read) => commits.extend(read),
             None if part.first < part.last => {
-                commits.extend(Box::pin(read_parts(place, part)).await?);
+                commits.extend(Box::pin(read_parts(root, part)).await?);
             }
             // A table that was removed while it was written begins with a later number.
             None => {}

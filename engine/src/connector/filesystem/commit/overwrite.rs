@@ -10,9 +10,9 @@ use arrow::datatypes::{FieldRef, Schema};
 
 use super::log::Entry;
 use super::record::Change;
-use crate::connector::filesystem::location::parts;
 use crate::connector::filesystem::partition;
 use crate::connector::filesystem::partition::partitioner::partition_folder;
+use crate::connector::filesystem::table_root::parts;
 use crate::connector::options::{OptionError, OptionResult};
 use crate::format::parse_value;
 use crate::{Error, Result};

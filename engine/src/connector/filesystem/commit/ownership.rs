@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use object_store::path::Path;
 
 use super::log::{CommitLog, Since};
-use super::packs::{FOLDER, Numbers};
-use crate::connector::filesystem::location::{Place, is_hidden};
+use super::packs::{CommitRange, FOLDER};
 use crate::connector::filesystem::sink::writer::join;
+use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::format::{Compression, Format};
 use crate::{Error, Result};
 
@@ -20,18 +20,18 @@ use crate::{Error, Result};
 /// # Errors
 /// `Invalid` if another file would be read as data. The message names it.
 pub(crate) async fn replaceable_files(
-    place: &Place,
+    root: &TableRoot,
     format: Format,
 ) -> Result<Option<Vec<String>>> {
-    let (files, system) = place.list_with_system_data().await?;
-    if files.keys().any(|name| Numbers::of_name(name).is_some()) {
+    let (files, system) = root.list_with_system_data().await?;
+    if files.keys().any(|name| CommitRange::of_name(name).is_some()) {
         return Ok(None);
     }
     let refuse = |path: &Path, reason: &str| {
         Err(Error::Invalid(format!(
             "cannot overwrite the table at '{}': it contains '{}', which {reason}",
-            place.url(),
-            place.display(path)
+            root.url(),
+            root.display(path)
         )))
     };
     let visible = || files.iter().filter(|(name, _)| !is_hidden(name));
@@ -39,24 +39,24 @@ pub(crate) async fn replaceable_files(
         return refuse(&file.location, "is system data; give the table a directory of its own");
     }
     let names: Vec<&str> = visible().map(|(name, _)| name.as_str()).collect();
-    match foreign(place, format, files.keys(), &names).await?.first_key_value() {
-        Some((name, reason)) => refuse(&join(&place.path, name)?, reason),
+    match foreign(root, format, files.keys(), &names).await?.first_key_value() {
+        Some((name, reason)) => refuse(&join(&root.path, name)?, reason),
         None => Ok(Some(names.into_iter().map(str::to_owned).collect())),
     }
 }
 
 /// Returns those adopted files that may be deleted. The others only leave the table.
 pub(crate) async fn deletable<'a>(
-    place: &Place,
+    root: &TableRoot,
     format: Format,
     mut adopted: Vec<&'a str>,
 ) -> Result<Vec<&'a str>> {
     if adopted.is_empty() {
         return Ok(adopted);
     }
-    let present = place.list(&place.path).await?;
+    let present = root.list(&root.path).await?;
     adopted.retain(|name| present.contains_key(*name));
-    let foreign = foreign(place, format, present.keys(), &adopted).await?;
+    let foreign = foreign(root, format, present.keys(), &adopted).await?;
     adopted.retain(|name| !foreign.contains_key(name));
     Ok(adopted)
 }
@@ -64,7 +64,7 @@ pub(crate) async fn deletable<'a>(
 /// Returns those of `names` that are not the table's own, each with the reason and what to do.
 /// `listing` has all names below the table's directory.
 async fn foreign<'a, 'b>(
-    place: &Place,
+    root: &TableRoot,
     format: Format,
     listing: impl Iterator<Item = &'b String>,
     names: &[&'a str],
@@ -77,7 +77,7 @@ async fn foreign<'a, 'b>(
     for name in names {
         let mut folders = name.match_indices('/').map(|(end, _)| &name[..end]);
         let reason = if let Some(table) = folders.find(|folder| inner.contains(folder)) {
-            let table = place.display(&join(&place.path, table)?);
+            let table = root.display(&join(&root.path, table)?);
             format!("belongs to the table at '{table}'; give each table a directory of its own")
         } else if has_extension(name, format) {
             continue;
@@ -87,10 +87,10 @@ async fn foreign<'a, 'b>(
         };
         foreign.insert(*name, reason);
     }
-    for outer in place.ancestors() {
+    for outer in root.ancestors() {
         let log = CommitLog::list(&outer, Since::LastOverwrite).await?;
         let committed: BTreeSet<&str> = log.visible().into_iter().collect();
-        let (prefix, table) = (outer.relative(&place.path), outer.url());
+        let (prefix, table) = (outer.relative(&root.path), outer.url());
         for name in names.iter().filter(|name| committed.contains(&*format!("{prefix}/{name}"))) {
             let reason = format!(
                 "belongs to the table at '{table}'; overwrite that table with a PARTITION clause"
@@ -104,7 +104,7 @@ async fn foreign<'a, 'b>(
 /// Returns the directory of an inner table if `name` is one of that table's commits.
 fn table_of_commit(name: &str) -> Option<&str> {
     let table = name.rsplit_once('/')?.0.strip_suffix(FOLDER)?.strip_suffix('/')?;
-    Numbers::of_name(&name[table.len() + 1..]).map(|_| table)
+    CommitRange::of_name(&name[table.len() + 1..]).map(|_| table)
 }
 
 /// Tells whether a name ends with the format's extension, or with that and a compression's.

@@ -31,12 +31,12 @@ const GRACE: Duration = Duration::from_mins(10);
 
 /// The numbers of the commits of a file, from the first to the last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Numbers {
+pub(crate) struct CommitRange {
     pub(crate) first: u64,
     pub(crate) last: u64,
 }
 
-impl Numbers {
+impl CommitRange {
     /// Returns the numbers of a single commit.
     pub(crate) fn one(number: u64) -> Self {
         Self { first: number, last: number }
@@ -95,12 +95,12 @@ impl Numbers {
 }
 
 /// Picks the files to read for all commits from number `next` on, in order and as few as can be.
-pub(crate) fn cover(files: &BTreeSet<Numbers>, next: u64) -> Vec<Numbers> {
+pub(crate) fn cover(files: &BTreeSet<CommitRange>, next: u64) -> Vec<CommitRange> {
     let mut cover = Vec::new();
     let mut next = next;
     // Nobody deletes single commits but whoever replaces them: a number that is missing is none.
     while let Some(found) = holder(files, next).or_else(|| {
-        let after = Numbers { first: next, last: u64::MAX };
+        let after = CommitRange { first: next, last: u64::MAX };
         files.range(after..).next().and_then(|file| holder(files, file.first))
     }) {
         cover.push(found);
@@ -110,34 +110,35 @@ pub(crate) fn cover(files: &BTreeSet<Numbers>, next: u64) -> Vec<Numbers> {
 }
 
 /// Returns the first commit of each range that a cover from number `next` on leaves out.
-pub(crate) fn gaps(cover: &[Numbers], next: u64) -> Vec<Numbers> {
+pub(crate) fn gaps(cover: &[CommitRange], next: u64) -> Vec<CommitRange> {
     let expected = std::iter::once(next).chain(cover.iter().map(|file| file.last + 1));
     let gaps = expected.zip(cover).filter(|(expected, file)| file.first > *expected);
-    gaps.map(|(expected, _)| Numbers::one(expected)).collect()
+    gaps.map(|(expected, _)| CommitRange::one(expected)).collect()
 }
 
 /// Tells whether one of the files has a commit.
-pub(crate) fn holds(files: &BTreeSet<Numbers>, number: u64) -> bool {
+pub(crate) fn holds(files: &BTreeSet<CommitRange>, number: u64) -> bool {
     holder(files, number).is_some()
 }
 
 /// Finds the file to read a commit from: the largest that begins with it, else the smallest that has it.
-fn holder(files: &BTreeSet<Numbers>, number: u64) -> Option<Numbers> {
-    let all = || Numbers::holders_of(number).filter(|file| files.contains(file));
+fn holder(files: &BTreeSet<CommitRange>, number: u64) -> Option<CommitRange> {
+    let all = || CommitRange::holders_of(number).filter(|file| files.contains(file));
     all().rfind(|file| file.first == number).or_else(|| all().next())
 }
 
 /// Returns the files of a folder that a pack has replaced for long enough. All times are the store's.
 pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     let Some(now) = files.values().map(|file| file.last_modified).max() else { return Vec::new() };
-    let numbered = || files.iter().filter_map(|(name, file)| Some((file, Numbers::of_name(name)?)));
+    let numbered =
+        || files.iter().filter_map(|(name, file)| Some((file, CommitRange::of_name(name)?)));
     let is_old =
         |file: &ObjectMeta| (now - file.last_modified).to_std().is_ok_and(|age| age >= GRACE);
     let old = numbered().filter(|(file, _)| is_old(file));
-    let old: BTreeSet<Numbers> = old.map(|(_, numbers)| numbers).collect();
-    let is_replaced = |numbers: Numbers| {
-        let is_part_of = |pack: Numbers| pack != numbers && pack.last >= numbers.last;
-        Numbers::packs_of(numbers.first).any(|pack| is_part_of(pack) && old.contains(&pack))
+    let old: BTreeSet<CommitRange> = old.map(|(_, numbers)| numbers).collect();
+    let is_replaced = |numbers: CommitRange| {
+        let is_part_of = |pack: CommitRange| pack != numbers && pack.last >= numbers.last;
+        CommitRange::packs_of(numbers.first).any(|pack| is_part_of(pack) && old.contains(&pack))
     };
     let replaced = numbered().filter(|(_, numbers)| is_replaced(*numbers));
     replaced.map(|(file, _)| file.location.clone()).collect()
@@ -145,7 +146,7 @@ pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
 
 /// Leaves out of a pack what the table no longer has: files that were replaced or rolled back,
 /// and commits without any, unless they are their author's last.
-pub(crate) fn without_effectless(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
+pub(crate) fn compacted(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
     let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
     let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);
     let roll_backs: Vec<Commit> = roll_backs.map(|(_, commit)| commit.clone()).collect();
@@ -177,57 +178,60 @@ pub(crate) fn without_effectless(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, C
 mod tests {
     use super::*;
 
-    fn numbers(first: u64, last: u64) -> Numbers {
-        Numbers { first, last }
+    fn numbers(first: u64, last: u64) -> CommitRange {
+        CommitRange { first, last }
     }
 
     #[test]
     fn names_are_read_as_they_are_written() {
-        for file in [Numbers::one(12), numbers(100, 199)] {
-            assert_eq!(Numbers::of_name(&format!("{FOLDER}/{}", file.name())), Some(file));
+        for file in [CommitRange::one(12), numbers(100, 199)] {
+            assert_eq!(CommitRange::of_name(&format!("{FOLDER}/{}", file.name())), Some(file));
         }
         for name in [
             "_commits/12",
             "_commits/_held/00000000000000000012",
             "x/_commits/00000000000000000012",
         ] {
-            assert_eq!(Numbers::of_name(name), None, "{name}");
+            assert_eq!(CommitRange::of_name(name), None, "{name}");
         }
     }
 
     #[test]
     fn a_commit_completes_the_packs_that_end_with_it() {
-        let due = |number| Numbers::packs_due(number).collect::<Vec<_>>();
+        let due = |number| CommitRange::packs_due(number).collect::<Vec<_>>();
         assert!(due(98).is_empty());
         assert_eq!(due(109), [numbers(100, 109)]);
         assert_eq!(due(199), [numbers(190, 199), numbers(100, 199)]);
         assert_eq!(due(99_999).last(), Some(&numbers(90_000, 99_999)));
         let parts: Vec<_> = numbers(100, 199).parts().collect();
         assert_eq!((parts.len(), parts[0], parts[9]), (10, numbers(100, 109), numbers(190, 199)));
-        assert_eq!(numbers(10, 19).parts().nth(3), Some(Numbers::one(13)));
+        assert_eq!(numbers(10, 19).parts().nth(3), Some(CommitRange::one(13)));
     }
 
     #[test]
     fn the_fewest_files_are_read_that_have_all_commits() {
-        let singles = (95..=112).map(Numbers::one);
+        let singles = (95..=112).map(CommitRange::one);
         let packs = [numbers(0, 99), numbers(90, 99), numbers(100, 109)];
-        let files: BTreeSet<Numbers> = singles.chain(packs).collect();
-        let rest = [Numbers::one(110), Numbers::one(111), Numbers::one(112)];
+        let files: BTreeSet<CommitRange> = singles.chain(packs).collect();
+        let rest = [CommitRange::one(110), CommitRange::one(111), CommitRange::one(112)];
         assert_eq!(cover(&files, 0), [&[numbers(0, 99), numbers(100, 109)], &rest[..]].concat());
-        let from_97: Vec<_> = (97..=99).map(Numbers::one).collect();
+        let from_97: Vec<_> = (97..=99).map(CommitRange::one).collect();
         assert_eq!(cover(&files, 97), [&from_97, &[numbers(100, 109)][..], &rest].concat());
         // The single one has been deleted already.
         assert_eq!(cover(&files, 93)[0], numbers(90, 99));
         assert_eq!(cover(&files, 110), rest);
         assert!(cover(&files, 113).is_empty());
-        assert_eq!(cover(&[Numbers::one(7)].into(), 0), [Numbers::one(7)]);
+        assert_eq!(cover(&[CommitRange::one(7)].into(), 0), [CommitRange::one(7)]);
         assert!(gaps(&cover(&files, 93), 93).is_empty());
-        assert_eq!(gaps(&[numbers(10, 19), Numbers::one(21)], 9), [9, 20].map(Numbers::one));
+        assert_eq!(
+            gaps(&[numbers(10, 19), CommitRange::one(21)], 9),
+            [9, 20].map(CommitRange::one)
+        );
     }
 
     #[test]
     fn what_a_pack_replaces_goes_after_a_while() {
-        let file = |numbers: Numbers, minutes: i64| {
+        let file = |numbers: CommitRange, minutes: i64| {
             let name = format!("{FOLDER}/{}", numbers.name());
             let meta = ObjectMeta {
                 location: Path::from(name.as_str()),
@@ -238,11 +242,12 @@ mod tests {
             };
             (name, meta)
         };
-        let singles = (0..=20).map(|number| file(Numbers::one(number), 0));
-        let packs = [file(numbers(0, 9), 1), file(numbers(10, 19), 3), file(Numbers::one(21), 12)];
+        let singles = (0..=20).map(|number| file(CommitRange::one(number), 0));
+        let packs =
+            [file(numbers(0, 9), 1), file(numbers(10, 19), 3), file(CommitRange::one(21), 12)];
         let files: BTreeMap<_, _> = singles.chain(packs).collect();
         let expected: Vec<_> =
-            (0..=9).map(|number| file(Numbers::one(number), 0).1.location).collect();
+            (0..=9).map(|number| file(CommitRange::one(number), 0).1.location).collect();
         assert_eq!(replaced(&files), expected, "the second pack is not old enough");
     }
 }

@@ -69,7 +69,7 @@ impl Author {
     }
 
     /// Tells whether it is the same sink of the same job.
-    pub(crate) fn is_beside(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_sink(&self, other: &Self) -> bool {
         (&self.job, &self.sink) == (&other.job, &other.sink)
     }
 }
@@ -119,7 +119,7 @@ pub(crate) struct Commit {
     /// The files that it adds; none where it rolls back.
     pub(crate) files: Vec<TableFile>,
     /// Where partitions are marked as time goes on, how far it was.
-    pub(crate) times: Option<Times>,
+    pub(crate) times: Option<CommitTimes>,
     /// Who had rolled back before it, where it replaces the table: with that, readers need no commit before it.
     pub(crate) roll_backs: Option<Vec<Author>>,
     /// The names of the files that a [`Change::Replace`] removes.
@@ -131,7 +131,7 @@ pub(crate) struct Commit {
 
 /// How far time was at a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Times {
+pub(crate) struct CommitTimes {
     /// The clock's.
     pub(crate) published_ms: TimestampMs,
     /// That by which partitions are marked: the clock's, or the watermark.
@@ -162,7 +162,7 @@ impl Commit {
         else {
             return false;
         };
-        mine.is_beside(other) && mine.generation > other.generation && mine.epoch < other.epoch
+        mine.is_same_sink(other) && mine.generation > other.generation && mine.epoch < other.epoch
     }
 
     pub(crate) fn to_json(&self) -> Value {
@@ -174,7 +174,7 @@ impl Commit {
             json["removes"] = json!(self.removes);
             json["position"] = json!(self.position);
         }
-        if let Some(Times { published_ms, reached_ms }) = self.times {
+        if let Some(CommitTimes { published_ms, reached_ms }) = self.times {
             json["times"] = json!({ "published_ms": published_ms, "reached_ms": reached_ms });
         }
         if let Some(roll_backs) = &self.roll_backs {
@@ -191,7 +191,7 @@ impl Commit {
         let files = value.get("files")?.as_array()?.iter().map(TableFile::of_json);
         let times = value.get("times").map(|times| {
             let published_ms = times.get("published_ms")?.as_i64()?;
-            Some(Times { published_ms, reached_ms: times.get("reached_ms")?.as_i64()? })
+            Some(CommitTimes { published_ms, reached_ms: times.get("reached_ms")?.as_i64()? })
         });
         let roll_backs = value.get("roll_backs").and_then(Value::as_array);
         let removes = value.get("removes").and_then(Value::as_array).into_iter().flatten();
@@ -230,7 +230,7 @@ pub(crate) mod tests {
         commit.roll_backs = Some(vec![author(2, 1)]);
         commit.author = None;
         commit.files[0].rows = None;
-        commit.times = Some(Times { published_ms: 5, reached_ms: i64::MIN });
+        commit.times = Some(CommitTimes { published_ms: 5, reached_ms: i64::MIN });
         assert_eq!(Commit::of_json(&commit.to_json()), Some(commit.clone()));
         let (removes, position) = (vec!["c".to_owned()], Some(7));
         let commit = Commit { change: Change::Replace, removes, position, ..commit };

@@ -15,12 +15,12 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use self::writer::{Names, STAGING, TableWriter};
-use super::commit::committer::{Committer, Known};
+use super::commit::committer::{Committer, CommitterState};
 use super::commit::log::{CommitLog, Since};
 use super::commit::overwrite::{Base, Overwrite};
-use super::location::Place;
 use super::options::Options;
 use super::partition::commit::Trigger;
+use super::table_root::TableRoot;
 use crate::connector::{CommitId, Committable, ConnectorContext, Sink, SinkWriter, TableSnapshot};
 use crate::format::check_type;
 use crate::graph::{SinkSpec, SinkTarget};
@@ -40,7 +40,7 @@ pub struct FilesystemSink {
     storage: Storage,
     clock: ClockRef,
     /// What the last commit has found out.
-    known: Mutex<Option<Known>>,
+    known: Mutex<Option<CommitterState>>,
     warnings: Mutex<Vec<String>>,
 }
 
@@ -87,43 +87,43 @@ impl FilesystemSink {
         })
     }
 
-    fn place(&self) -> Result<Place> {
-        let place = Place::resolve(&self.options.path, &self.storage)?;
-        if place.is_pattern() {
-            let (url, wildcard) = (place.url(), place.wildcard());
+    fn root(&self) -> Result<TableRoot> {
+        let root = TableRoot::resolve(&self.options.path, &self.storage)?;
+        if root.is_pattern() {
+            let (url, wildcard) = (root.url(), root.wildcard());
             return Err(Error::Invalid(format!("'{url}' cannot be written: it is {wildcard}")));
         }
-        Ok(place)
+        Ok(root)
     }
 
     /// Returns the table's place, after checking that it is not a file.
-    async fn directory(&self) -> Result<Place> {
-        let place = self.place()?;
-        if place.head(&place.path).await?.is_some() {
-            let url = place.url();
+    async fn directory(&self) -> Result<TableRoot> {
+        let root = self.root()?;
+        if root.head(&root.path).await?.is_some() {
+            let url = root.url();
             return Err(Error::Invalid(format!("'{url}' is a file, a directory is written")));
         }
-        Ok(place)
+        Ok(root)
     }
 
     /// Refuses to create a table among the cluster's own files, and to overwrite all of SDFS.
-    async fn check_location(&self, place: &Place) -> Result<()> {
-        if place.is_system_directory()
-            && ((place.path.is_root() && self.overwrite.is_some())
-                || CommitLog::list(place, Since::LastOverwrite).await?.is_empty())
+    async fn check_location(&self, root: &TableRoot) -> Result<()> {
+        if root.is_system_directory()
+            && ((root.path.is_root() && self.overwrite.is_some())
+                || CommitLog::list(root, Since::LastOverwrite).await?.is_empty())
         {
             return Err(Error::Invalid(format!(
                 "cannot write a table at '{}': the cluster keeps system data there; give the \
                  table a directory of its own, such as 'sdfs:///tables/NAME'",
-                place.url()
+                root.url()
             )));
         }
         Ok(())
     }
 
-    fn committer<'a>(&'a self, place: &'a Place) -> Committer<'a> {
+    fn committer<'a>(&'a self, root: &'a TableRoot) -> Committer<'a> {
         Committer {
-            place,
+            root,
             sink: self.id,
             format: self.options.format,
             partitions: self.options.commit.as_ref(),
@@ -135,10 +135,10 @@ impl FilesystemSink {
 #[async_trait]
 impl Sink for FilesystemSink {
     async fn snapshot(&self) -> Result<Option<TableSnapshot>> {
-        let place = self.directory().await?;
-        self.check_location(&place).await?;
+        let root = self.directory().await?;
+        self.check_location(&root).await?;
         let Some(overwrite) = &self.overwrite else { return Ok(None) };
-        Ok(Some(TableSnapshot(self.committer(&place).snapshot(overwrite).await?)))
+        Ok(Some(TableSnapshot(self.committer(&root).snapshot(overwrite).await?)))
     }
 
     async fn start(
@@ -149,11 +149,11 @@ impl Sink for FilesystemSink {
         is_exact: bool,
     ) -> Result<()> {
         let base = Base { files: snapshot.0.into_iter().collect(), is_exact };
-        self.committer(&self.place()?).record_base(job, generation, base).await
+        self.committer(&self.root()?).record_base(job, generation, base).await
     }
 
     async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>> {
-        let place = self.directory().await?;
+        let root = self.directory().await?;
         let names = Names {
             staging: format!("{STAGING}/{}/{attempt}", self.id),
             writer: format!("{attempt}-{subtask}"),
@@ -164,12 +164,12 @@ impl Sink for FilesystemSink {
             commit.trigger = Trigger::Published;
         }
         let (schema, partition_by) = (&self.schema, &self.partition_by);
-        Ok(Box::new(TableWriter::new(place, options, clock, schema, partition_by, names)?))
+        Ok(Box::new(TableWriter::new(root, options, clock, schema, partition_by, names)?))
     }
 
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()> {
-        let place = self.place()?;
-        let committer = self.committer(&place);
+        let root = self.root()?;
+        let committer = self.committer(&root);
         if let Some(overwrite) = &self.overwrite {
             let warning = committer.overwrite(overwrite, id, committables).await?;
             self.warnings.lock().await.extend(warning);
@@ -192,6 +192,6 @@ impl Sink for FilesystemSink {
             return Ok(());
         }
         *self.known.lock().await = None;
-        self.committer(&self.place()?).roll_back(id).await
+        self.committer(&self.root()?).roll_back(id).await
     }
 }

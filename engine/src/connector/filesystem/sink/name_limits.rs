@@ -4,7 +4,7 @@
 //! name that fails then would fail again at every restart, so writers check it beforehand.
 
 use super::writer::join;
-use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::{Error, Result};
 
 /// The longest name of a local file or directory, in bytes.
@@ -22,7 +22,7 @@ const SHOWN_CHARS: usize = 40;
 ///
 /// # Errors
 /// `MalformedRow` if the name or a part of it is too long.
-pub(crate) fn check_length(place: &Place, name: &str) -> Result<()> {
+pub(crate) fn check_length(root: &TableRoot, name: &str) -> Result<()> {
     let folder = name.rsplit_once('/').map_or("", |(folder, _)| folder);
     let too_long = |what: &str, text: &str, bytes: usize, limit: usize| {
         let start: String = text.chars().take(SHOWN_CHARS).collect();
@@ -30,16 +30,16 @@ pub(crate) fn check_length(place: &Place, name: &str) -> Result<()> {
             "{what} '{start}…' is too long: it takes {bytes} bytes and the limit is {limit}"
         );
         let advice = if folder.is_empty() { "" } else { "; shorten or hash the partition value" };
-        Err(bad_row(place, reason + advice))
+        Err(bad_row(root, reason + advice))
     };
     let mut path_bytes_max = REMOTE_PATH_BYTES_MAX;
-    if !place.is_remote() {
+    if !root.is_remote() {
         path_bytes_max = LOCAL_PATH_BYTES_MAX - TEMPORARY_SUFFIX_BYTES;
         if let Some(long) = folder.split('/').find(|part| part.len() > LOCAL_NAME_BYTES_MAX) {
             return too_long("the partition directory", long, long.len(), LOCAL_NAME_BYTES_MAX);
         }
     }
-    let bytes = join(&place.path, name)?.as_ref().len() + 1;
+    let bytes = join(&root.path, name)?.as_ref().len() + 1;
     if bytes > path_bytes_max {
         return too_long("the path of", name, bytes, path_bytes_max);
     }
@@ -50,18 +50,18 @@ pub(crate) fn check_length(place: &Place, name: &str) -> Result<()> {
 ///
 /// # Errors
 /// `MalformedRow` if one has.
-pub(crate) async fn check_not_a_file(place: &Place, folder: &str) -> Result<()> {
-    if place.is_remote() || folder.is_empty() {
+pub(crate) async fn check_not_a_file(root: &TableRoot, folder: &str) -> Result<()> {
+    if root.is_remote() || folder.is_empty() {
         return Ok(());
     }
     let ends: Vec<usize> = folder.match_indices('/').map(|(end, _)| end).collect();
     for end in ends.into_iter().chain([folder.len()]) {
-        let path = join(&place.path, &folder[..end])?;
-        if place.head(&path).await?.is_some() {
-            let file = place.display(&path);
+        let path = join(&root.path, &folder[..end])?;
+        if root.head(&path).await?.is_some() {
+            let file = root.display(&path);
             let reason =
                 format!("the file '{file}' has the name of a partition directory; move it");
-            return Err(bad_row(place, reason));
+            return Err(bad_row(root, reason));
         }
     }
     Ok(())
@@ -78,6 +78,6 @@ pub(crate) fn is_portable(name: &str) -> bool {
         && object_store::path::PathPart::parse(name).is_ok()
 }
 
-fn bad_row(place: &Place, reason: String) -> Error {
-    Error::MalformedRow { location: format!("a row for the table at '{}'", place.url()), reason }
+fn bad_row(root: &TableRoot, reason: String) -> Error {
+    Error::MalformedRow { location: format!("a row for the table at '{}'", root.url()), reason }
 }

@@ -10,7 +10,7 @@ use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use tokio::io::AsyncWriteExt;
 
-use super::spool::{Spool, Stretch};
+use super::spool::{Extent, Spool};
 use super::writer::Staged;
 use crate::connector::filesystem::commit::record::TableFile;
 use crate::format::Encoder;
@@ -29,7 +29,7 @@ pub(crate) struct Part {
     name: String,
     rows: u64,
     /// Rows that wait in the spool for more, and their bytes there.
-    deferred: Vec<Stretch>,
+    deferred: Vec<Extent>,
     deferred_bytes: u64,
     encoder: Encoder,
     content: Content,
@@ -67,7 +67,7 @@ impl Part {
     }
 
     /// Adds rows that lie in the spool, and returns how many bytes of such wait.
-    pub(crate) fn defer(&mut self, rows: Stretch) -> u64 {
+    pub(crate) fn defer(&mut self, rows: Extent) -> u64 {
         self.deferred.push(rows);
         self.deferred_bytes += rows.bytes as u64;
         self.deferred_bytes
@@ -91,9 +91,9 @@ impl Part {
     }
 
     /// Frees its memory.
-    pub(crate) async fn put_away(&mut self, spool: &mut Spool) -> Result<()> {
+    pub(crate) async fn spill(&mut self, spool: &mut Spool) -> Result<()> {
         self.content.push(self.encoder.flush()?);
-        self.content.put_away(spool).await
+        self.content.spill(spool).await
     }
 
     /// Ends the file, which is durable then.
@@ -114,7 +114,7 @@ pub(crate) struct Content {
     display: String,
     bytes: u64,
     /// What waits for its upload: first what lies in the spool, then what is in memory.
-    spooled: Vec<Stretch>,
+    spooled: Vec<Extent>,
     spooled_bytes: usize,
     waiting: VecDeque<Bytes>,
     waiting_bytes: usize,
@@ -141,7 +141,7 @@ impl Content {
         }
     }
 
-    async fn put_away(&mut self, spool: &mut Spool) -> Result<()> {
+    async fn spill(&mut self, spool: &mut Spool) -> Result<()> {
         if self.waiting_bytes > 0 {
             self.spooled.push(spool.put(self.waiting.drain(..).collect()).await?);
             self.spooled_bytes += std::mem::take(&mut self.waiting_bytes);

@@ -24,14 +24,14 @@ pub(crate) struct Spool {
 
 /// Where content lies in a spool.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Stretch {
+pub(crate) struct Extent {
     start: u64,
     pub(crate) bytes: usize,
 }
 
 impl Spool {
     /// Puts content away, which is one stretch then.
-    pub(crate) async fn put(&mut self, content: Vec<Bytes>) -> Result<Stretch> {
+    pub(crate) async fn put(&mut self, content: Vec<Bytes>) -> Result<Extent> {
         let start = self.end;
         let bytes = content.iter().map(Bytes::len).sum();
         self.with_file(move |file| {
@@ -44,11 +44,11 @@ impl Spool {
         })
         .await?;
         self.end += bytes as u64;
-        Ok(Stretch { start, bytes })
+        Ok(Extent { start, bytes })
     }
 
     /// Puts batches away, each of which is a stretch then.
-    pub(crate) async fn put_rows(&mut self, batches: &[RecordBatch]) -> Result<Vec<Stretch>> {
+    pub(crate) async fn put_rows(&mut self, batches: &[RecordBatch]) -> Result<Vec<Extent>> {
         let encode = |rows: &RecordBatch| {
             let mut writer = StreamWriter::try_new(Vec::new(), rows.schema_ref())?;
             writer.write(&views::compact(rows))?;
@@ -61,33 +61,33 @@ impl Spool {
         let next = |bytes: usize| {
             let start = end;
             end += bytes as u64;
-            Stretch { start, bytes }
+            Extent { start, bytes }
         };
         Ok(lengths.into_iter().map(next).collect())
     }
 
     /// Returns the batches of such stretches.
-    pub(crate) async fn get_rows(&self, stretches: Vec<Stretch>) -> Result<Vec<RecordBatch>> {
+    pub(crate) async fn get_rows(&self, extents: Vec<Extent>) -> Result<Vec<RecordBatch>> {
         let mut batches = Vec::new();
-        for content in self.get(stretches).await? {
+        for content in self.get(extents).await? {
             batches.extend(StreamReader::try_new(&*content, None).map_err(unfit)?);
         }
         batches.into_iter().collect::<Result<_, _>>().map_err(unfit)
     }
 
     /// Returns the content of stretches.
-    pub(crate) async fn get(&self, stretches: Vec<Stretch>) -> Result<Vec<Bytes>> {
-        if stretches.is_empty() {
+    pub(crate) async fn get(&self, extents: Vec<Extent>) -> Result<Vec<Bytes>> {
+        if extents.is_empty() {
             return Ok(Vec::new());
         }
         self.with_file(move |file| {
-            let read = |Stretch { start, bytes }| {
+            let read = |Extent { start, bytes }| {
                 let mut content = vec![0; bytes];
                 file.seek(SeekFrom::Start(start))?;
                 file.read_exact(&mut content)?;
                 Ok(content.into())
             };
-            stretches.into_iter().map(read).collect()
+            extents.into_iter().map(read).collect()
         })
         .await
     }

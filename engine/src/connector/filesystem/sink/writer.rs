@@ -17,10 +17,10 @@ use super::spool::Spool;
 use crate::batch::Batch;
 use crate::connector::filesystem::commit::record::TableFile;
 use crate::connector::filesystem::commit::version::check_version;
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::partition::commit::{PartitionCommit, check_folder};
 use crate::connector::filesystem::partition::partitioner::Partitioner;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Committable, SinkWriter};
 use crate::format::{Compression, Encoder};
 use crate::time::{ClockRef, Watermark};
@@ -65,13 +65,13 @@ impl Staged {
 
 /// What a writer makes ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Ready {
+pub(crate) enum Prepared {
     File(Staged),
     /// How far time was, where it matters to partitions; `None` where the writer was idle.
     Time(Option<Watermark>),
 }
 
-impl Ready {
+impl Prepared {
     fn to_committable(&self) -> Committable {
         let mut json = match self {
             Self::File(staged) => staged.to_json(),
@@ -109,7 +109,7 @@ pub(crate) struct Names {
 
 /// Writes one file for each partition, and new ones after each checkpoint.
 pub(crate) struct TableWriter {
-    place: Place,
+    root: TableRoot,
     options: Options,
     clock: ClockRef,
     schema: SchemaRef,
@@ -129,7 +129,7 @@ pub(crate) struct TableWriter {
 
 impl TableWriter {
     pub(crate) fn new(
-        place: Place,
+        root: TableRoot,
         options: Options,
         clock: ClockRef,
         schema: &SchemaRef,
@@ -137,7 +137,7 @@ impl TableWriter {
         names: Names,
     ) -> Result<Self> {
         Ok(Self {
-            place,
+            root,
             options,
             clock,
             schema: Arc::clone(schema),
@@ -171,7 +171,7 @@ impl TableWriter {
             if !self.parts.contains_key(folder) {
                 check_folder(self.options.commit.as_ref(), folder)?;
                 let part = self.begin(folder)?;
-                check_not_a_file(&self.place, folder).await?;
+                check_not_a_file(&self.root, folder).await?;
                 self.parts.insert(folder.clone(), part);
             }
         }
@@ -187,7 +187,7 @@ impl TableWriter {
                 self.write_part(folder, Some(rows)).await?;
             }
         }
-        self.put_away().await
+        self.spill().await
     }
 
     async fn write_part(&mut self, folder: String, rows: Option<RecordBatch>) -> Result<()> {
@@ -197,7 +197,7 @@ impl TableWriter {
         };
         part.write(rows, &self.spool).await?;
         if is_crowded {
-            part.put_away(&mut self.spool).await?;
+            part.spill(&mut self.spool).await?;
         }
         if part.bytes() >= self.options.file_bytes {
             self.close(vec![folder]).await?;
@@ -206,7 +206,7 @@ impl TableWriter {
     }
 
     /// Where files hold too much, frees half of the memory that they may, those first that hold most of it.
-    async fn put_away(&mut self) -> Result<()> {
+    async fn spill(&mut self) -> Result<()> {
         let mut held = self.held_bytes();
         if self.parts.len() < 2 || held <= self.held_bytes_max {
             return Ok(());
@@ -218,7 +218,7 @@ impl TableWriter {
                 break;
             }
             held -= part.held_bytes();
-            part.put_away(&mut self.spool).await?;
+            part.spill(&mut self.spool).await?;
         }
         Ok(())
     }
@@ -244,16 +244,16 @@ impl TableWriter {
         let Names { staging, writer } = &self.names;
         let slash = if folder.is_empty() { "" } else { "/" };
         let staged = format!("{staging}/{writer}-{number}.{extension}");
-        let path = join(&self.place.path, &staged)?;
-        let (store, schema) = (Arc::clone(&self.place.store), self.partitioner.schema());
+        let path = join(&self.root.path, &staged)?;
+        let (store, schema) = (Arc::clone(&self.root.store), self.partitioner.schema());
         let Options { format, csv, .. } = &self.options;
         let encoder = Encoder::new(*format, csv, compression, schema)?;
-        let display = self.place.display(&path);
+        let display = self.root.display(&path);
         let content = Content::new(store, path, display);
         let name = format!("{folder}{slash}part-{writer}-{number}.{extension}");
-        check_length(&self.place, &name)?;
+        check_length(&self.root, &name)?;
         if let Some(commit) = &self.options.commit {
-            check_length(&self.place, &format!("{folder}/{}", commit.success_file))?;
+            check_length(&self.root, &format!("{folder}/{}", commit.success_file))?;
         }
         Ok(Part::new(self.clock.instant(), staged, name, encoder, content))
     }
@@ -276,7 +276,7 @@ impl SinkWriter for TableWriter {
     async fn write(&mut self, batch: Batch) -> Result<()> {
         let (rows, weights) = batch.into_parts();
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
-            let url = self.place.url();
+            let url = self.root.url();
             return Err(Error::Internal(format!(
                 "a row was to be taken back from files at '{url}'"
             )));
@@ -301,9 +301,9 @@ impl SinkWriter for TableWriter {
         self.close(self.parts.keys().cloned().collect()).await?;
         let closed = std::mem::take(&mut self.closed);
         let mut ready: Vec<_> =
-            closed.into_iter().map(|file| Ready::File(file).to_committable()).collect();
+            closed.into_iter().map(|file| Prepared::File(file).to_committable()).collect();
         if self.options.commit.as_ref().is_some_and(PartitionCommit::follows_time) {
-            ready.push(Ready::Time(watermark).to_committable());
+            ready.push(Prepared::Time(watermark).to_committable());
         }
         Ok(ready)
     }

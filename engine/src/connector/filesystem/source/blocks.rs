@@ -6,8 +6,8 @@ use bytes::{Buf, Bytes};
 use object_store::ObjectMeta;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::format::{Compression, Decompressor, RECORD_BYTES_MAX, RecordEnds};
 use crate::storage::InputBlocks;
 use crate::{Error, Result};
@@ -71,7 +71,7 @@ type Ahead = AbortOnDropHandle<Result<(Option<Bytes>, FileBlocks)>>;
 /// Fetches a file.
 #[derive(Clone)]
 struct FileBlocks {
-    place: Place,
+    root: TableRoot,
     meta: ObjectMeta,
     /// What the file keeps when it is renamed.
     identity: String,
@@ -86,7 +86,7 @@ struct FileBlocks {
 impl Blocks {
     /// Fetches this range of the content of a file.
     pub(crate) fn of_file(
-        place: &Place,
+        root: &TableRoot,
         meta: ObjectMeta,
         options: &Options,
         content: Range<u64>,
@@ -95,9 +95,9 @@ impl Blocks {
         let (skip, left) = (content.start, content.end.saturating_sub(content.start));
         let plain = compression == Compression::None;
         let file = FileBlocks {
-            identity: place.identity_of(&meta),
-            place: place.clone(),
-            etag: meta.e_tag.clone().filter(|_| place.is_remote() && !options.follow),
+            identity: root.identity_of(&meta),
+            root: root.clone(),
+            etag: meta.e_tag.clone().filter(|_| root.is_remote() && !options.follow),
             end: if plain { meta.size.min(content.end) } else { meta.size },
             meta,
             next: if plain { skip } else { 0 },
@@ -254,7 +254,7 @@ impl FileBlocks {
         } else {
             block = self.fetch().await?;
         }
-        if self.place.is_remote() && !is_first && self.next < self.end {
+        if self.root.is_remote() && !is_first && self.next < self.end {
             let mut file = self.clone();
             let fetch = tokio::spawn(async move { Ok((file.fetch().await?, file)) });
             *ahead = Some(AbortOnDropHandle::new(fetch));
@@ -267,7 +267,7 @@ impl FileBlocks {
         if self.next >= end {
             return Ok(None);
         }
-        let block = self.place.read(&mut self.meta, &self.identity, self.next..end).await?;
+        let block = self.root.read(&mut self.meta, &self.identity, self.next..end).await?;
         let is_the_same = self.etag.is_none() || self.etag == self.meta.e_tag;
         let block = block.filter(|_| is_the_same).ok_or_else(|| self.gone())?;
         self.next = end;
@@ -277,7 +277,7 @@ impl FileBlocks {
 
     /// Returns the name for people.
     fn name(&self) -> String {
-        self.place.display(&self.meta.location)
+        self.root.display(&self.meta.location)
     }
 
     fn gone(&self) -> Error {

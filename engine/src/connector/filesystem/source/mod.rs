@@ -21,14 +21,14 @@ use object_store::path::Path;
 
 use self::pieces::{EndedPiece, FilePieces};
 use self::position::Position;
-use self::pushdown::Conditions;
-use self::reader::{EndedReader, FileReader, OpenFile, Opened, Wanted};
+use self::pushdown::Predicates;
+use self::reader::{EndedReader, FileReader, OpenFile, Opened, ReadRequest};
 use self::text_reader::{TextFile, TextOrigin};
 use super::commit::log::CommitLog;
-use super::location::Place;
 use super::options::{CHANGELOG_MODE, Options};
-use super::watch::follow::{GuardedPieces, LogWatch};
-use super::watch::monitor::{self, FolderWatch, Pace};
+use super::table_root::TableRoot;
+use super::watch::follow::{GuardedPieces, LogFollower};
+use super::watch::monitor::{self, DirectoryMonitor, Poller};
 use crate::connector::options::{OptionError, OptionResult};
 use crate::connector::{
     ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
@@ -47,7 +47,7 @@ pub struct FilesystemSource {
     input: Option<Input>,
     table_schema: SchemaRef,
     schema: SchemaRef,
-    conditions: Conditions,
+    predicates: Predicates,
     /// The last three columns of a table of upserts, which say in which order its rows came.
     order_columns: Option<[String; 3]>,
     limit: Option<u64>,
@@ -89,7 +89,7 @@ impl FilesystemSource {
             input,
             table_schema: Arc::clone(&spec.table_schema),
             schema: Arc::clone(&spec.schema),
-            conditions: Conditions::new(&spec.filters, &spec.table_schema),
+            predicates: Predicates::new(&spec.filters, &spec.table_schema),
             limit: spec.limit,
             has_watermark: spec.watermark.is_some(),
             storage: context.storage.clone(),
@@ -97,8 +97,8 @@ impl FilesystemSource {
         })
     }
 
-    fn place(&self) -> Result<Place> {
-        Place::resolve(&self.options.path, &self.storage)
+    fn root(&self) -> Result<TableRoot> {
+        TableRoot::resolve(&self.options.path, &self.storage)
     }
 
     /// Opens the file of a split at its position, or returns `None` where that is its end or none of
@@ -107,11 +107,11 @@ impl FilesystemSource {
         if position.ended {
             return Ok(None);
         }
-        let wanted = Wanted {
+        let wanted = ReadRequest {
             options: &self.options,
             table_schema: &self.table_schema,
             schema: &self.schema,
-            conditions: &self.conditions,
+            predicates: &self.predicates,
             order_columns: self.order_columns.as_ref(),
         };
         if let Some(input) = &self.input {
@@ -125,31 +125,31 @@ impl FilesystemSource {
             let file = TextFile { origin, options: &self.options };
             return OpenFile::open_text(&file, Vec::new(), position, &wanted).await.map(Some);
         }
-        let place = self.place()?;
+        let root = self.root()?;
         let path = Path::parse(&split.id)
             .map_err(|error| Error::storage(format!("open '{}'", split.id), error.into()))?;
         let file = match &position.log {
             // A listing may miss a file that is being renamed.
-            Some(log) => match place.find(&path, &log.identity).await? {
-                None => place.find(&path, &log.identity).await?,
+            Some(log) => match root.find(&path, &log.identity).await? {
+                None => root.find(&path, &log.identity).await?,
                 found => found,
             },
-            None => place.head(&path).await?,
+            None => root.head(&path).await?,
         };
         let file = match file {
             // A monitored file may be renamed after it was found.
             None if self.options.monitor.is_some() && position.log.is_none() => {
-                let files = place.files_so_far(&mut CommitLog::default()).await?;
+                let files = root.files_so_far(&mut CommitLog::default()).await?;
                 files.into_iter().find(|file| position.is_in(file))
             }
             file => file,
         };
         let file = file.ok_or_else(|| {
-            let name = place.display(&path);
-            Error::Invalid(format!("file '{name}' of table at '{}' is gone", place.url()))
+            let name = root.display(&path);
+            Error::Invalid(format!("file '{name}' of table at '{}' is gone", root.url()))
         })?;
-        position.check(&file, &place.display(&path))?;
-        OpenFile::open(&place, file, position, &wanted).await
+        position.check(&file, &root.display(&path))?;
+        OpenFile::open(&root, file, position, &wanted).await
     }
 }
 
@@ -167,26 +167,26 @@ impl Source for FilesystemSource {
         if let Some(input) = &self.input {
             return input.to_string();
         }
-        let file = self.place().ok().zip(Path::parse(id).ok());
-        file.map_or_else(|| id.to_owned(), |(place, path)| place.display(&path))
+        let file = self.root().ok().zip(Path::parse(id).ok());
+        file.map_or_else(|| id.to_owned(), |(root, path)| root.display(&path))
     }
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
         if self.options.monitor.is_some() {
             // A log may go on in a file of another identity, which would be in another worker's share.
-            let rotates = self.options.follow && !self.place()?.is_remote();
+            let rotates = self.options.follow && !self.root()?.is_remote();
             let is_one = self.has_watermark || rotates;
             return Ok(if self.options.follow {
                 monitor::unknown(is_one)
             } else {
-                FolderWatch::unknown(is_one)
+                DirectoryMonitor::unknown(is_one)
             });
         }
         if self.input.is_some() {
             let position = Position::default().print();
             return Ok(vec![Split { id: self.options.path.clone(), position }]);
         }
-        let files = self.place()?.files().await?;
+        let files = self.root()?.files().await?;
         let split = |(file, rank): (ObjectMeta, i64)| {
             let position = Position { rank, ..Position::begin(&file) }.print();
             Split { id: file.location.into(), position }
@@ -243,7 +243,7 @@ impl Divisible for FilesystemSource {
             let pieces = file.map(|file| FilePieces::new(&id, file, position.clone(), size));
             let is_guarded = position.log.as_ref().is_some_and(|log| log.end.is_some());
             if let Some(path) = Path::parse(&id).ok().filter(|_| is_guarded) {
-                return Ok(Box::new(GuardedPieces::new(self.place()?, path, position, pieces)));
+                return Ok(Box::new(GuardedPieces::new(self.root()?, path, position, pieces)));
             }
             return Ok(Box::new(pieces?));
         }
@@ -253,15 +253,15 @@ impl Divisible for FilesystemSource {
 
     fn watch(&self, splits: &mut Vec<SplitState>) -> Result<Option<Arc<dyn Watch>>> {
         let Some(interval) = self.options.monitor else { return Ok(None) };
-        if !monitor::has_shares(splits) {
+        if !monitor::has_shards(splits) {
             // Another worker looks out for new files.
             return Ok(None);
         }
-        let (place, pace) = (self.place()?, Pace::new(Arc::clone(&self.clock), interval));
+        let (root, poller) = (self.root()?, Poller::new(Arc::clone(&self.clock), interval));
         Ok(Some(if self.options.follow {
-            Arc::new(LogWatch::new(place, pace, self.options.clone(), splits)?)
+            Arc::new(LogFollower::new(root, poller, self.options.clone(), splits)?)
         } else {
-            Arc::new(FolderWatch::new(place, pace, splits)?)
+            Arc::new(DirectoryMonitor::new(root, poller, splits)?)
         }))
     }
 }

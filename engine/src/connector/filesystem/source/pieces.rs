@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::position::Position;
-use super::reader::{EndedReader, FileParts, FileReader, OpenFile, Opened};
+use super::reader::{EndedReader, FileContext, FileReader, OpenFile, Opened};
 use super::text_pieces::{Growth, TextPieces};
 use super::text_reader::TextLayout;
 use crate::Result;
@@ -15,7 +15,7 @@ use crate::format::ParquetFile;
 /// Cuts a file into pieces.
 pub(crate) struct FilePieces {
     id: String,
-    parts: Arc<FileParts>,
+    parts: Arc<FileContext>,
     cut: Cut,
     /// Where the next piece begins.
     next: Position,
@@ -56,7 +56,7 @@ impl Pieces for FilePieces {
             Cut::Text(layout, pieces) => {
                 let content = pieces.next().await?;
                 (piece.byte, piece.lines) = (content.byte(), content.lines());
-                (self.next.byte, self.next.lines) = pieces.place();
+                (self.next.byte, self.next.lines) = pieces.position();
                 // Earlier records are read first: the next look finds this one again.
                 if piece.byte == self.next.byte {
                     let line = self.next.lines + 1;

@@ -36,7 +36,7 @@ pub(crate) struct Position {
 /// What tells a file that grows from another one, whatever their names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LogId {
-    /// See [`Place::identity_of`](crate::connector::filesystem::location::Place::identity_of).
+    /// See [`TableRoot::identity_of`](crate::connector::filesystem::table_root::TableRoot::identity_of).
     pub(crate) identity: String,
     /// What comes before the position.
     pub(crate) tail: Option<Tail>,

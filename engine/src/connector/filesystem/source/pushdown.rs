@@ -13,7 +13,7 @@ use datafusion::physical_expr::utils::{collect_columns, conjunction, split_conju
 
 use crate::connector::TableOptions;
 use crate::connector::filesystem::options::Options;
-use crate::format::{Condition, Format};
+use crate::format::{Format, Predicate};
 use crate::function::EQUAL_NANS;
 use crate::{Error, Result};
 
@@ -65,7 +65,7 @@ fn is_comparison(expr: &Expr, schema: &Schema) -> bool {
 
 /// What the rows of a table meet.
 #[derive(Debug)]
-pub(crate) struct Conditions {
+pub(crate) struct Predicates {
     /// Over the table's columns.
     filters: Vec<Arc<dyn PhysicalExpr>>,
     table_schema: SchemaRef,
@@ -76,10 +76,10 @@ pub(crate) enum InFile {
     /// No row is wanted.
     None,
     /// All are that meet this, where there is something.
-    Rows(Option<Condition>),
+    Rows(Option<Predicate>),
 }
 
-impl Conditions {
+impl Predicates {
     /// Takes the filters that a source is given.
     pub(crate) fn new(filters: &[Arc<dyn PhysicalExpr>], table_schema: &SchemaRef) -> Self {
         let filters = filters.iter().flat_map(split_conjunction).cloned().collect();
@@ -98,9 +98,9 @@ impl Conditions {
                 return Ok(InFile::None);
             }
         }
-        let condition = (!left.is_empty()).then(|| conjunction(left));
-        let condition = condition.map(|it| Condition::new(it, &self.table_schema)).transpose()?;
-        Ok(InFile::Rows(condition))
+        let predicate = (!left.is_empty()).then(|| conjunction(left));
+        let predicate = predicate.map(|it| Predicate::new(it, &self.table_schema)).transpose()?;
+        Ok(InFile::Rows(predicate))
     }
 }
 

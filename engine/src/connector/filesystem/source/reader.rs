@@ -11,12 +11,12 @@ use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
 
 use super::position::Position;
-use super::pushdown::{Conditions, InFile};
+use super::pushdown::{InFile, Predicates};
 use super::text_content::TextContent;
 use super::text_reader::{CsvLayout, TextFile, TextLayout, TextOrigin, TextRows};
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::options::{OnError, Options};
 use crate::connector::filesystem::partition;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Read, SplitReader};
 use crate::format::{Format, Malformed, ParquetFile, ParquetRows, parse_value, shortened};
 use crate::{Error, Result};
@@ -25,17 +25,17 @@ use crate::{Error, Result};
 const LOGGED_ROWS: u64 = 5;
 
 /// What to read from a file.
-pub(crate) struct Wanted<'a> {
+pub(crate) struct ReadRequest<'a> {
     pub(crate) options: &'a Options,
     pub(crate) table_schema: &'a SchemaRef,
     pub(crate) schema: &'a SchemaRef,
-    pub(crate) conditions: &'a Conditions,
+    pub(crate) predicates: &'a Predicates,
     /// The names of the columns for the rank, the file and the place of a row, if the table has them.
     pub(crate) order_columns: Option<&'a [String; 3]>,
 }
 
 /// Where each column of a batch comes from.
-struct Assembly {
+struct Projection {
     schema: SchemaRef,
     columns: Vec<Origin>,
 }
@@ -45,10 +45,10 @@ enum Origin {
     /// The same for all rows: of a folder, or null.
     Known(ScalarValue),
     /// A number that rises within the file.
-    Place,
+    RowNumber,
 }
 
-impl Assembly {
+impl Projection {
     fn assemble(&self, rows: RecordBatch, first: i64) -> Result<RecordBatch> {
         if rows.schema_ref() == &self.schema {
             return Ok(rows);
@@ -57,7 +57,7 @@ impl Assembly {
         let column = |origin: &Origin| match origin {
             Origin::File(index) => Ok(Arc::clone(rows.column(*index))),
             Origin::Known(value) => value.to_array_of_size(rows.num_rows()),
-            Origin::Place => {
+            Origin::RowNumber => {
                 Ok(Arc::new(Int64Array::from_iter_values(first..first + rows.num_rows() as i64))
                     as _)
             }
@@ -70,15 +70,15 @@ impl Assembly {
 }
 
 /// What all readers of a file go by.
-pub(crate) struct FileParts {
+pub(crate) struct FileContext {
     name: String,
-    assembly: Assembly,
+    projection: Projection,
     on_error: OnError,
     /// The number of malformed rows that were logged.
     logged_rows: AtomicU64,
 }
 
-impl FileParts {
+impl FileContext {
     /// Fails for a record that has passed a limit, without waiting for its end. If malformed rows are
     /// skipped, it is counted when it ends.
     pub(crate) fn check_unfinished(&self, oversized: Option<Malformed>) -> Result<()> {
@@ -104,7 +104,7 @@ impl FileParts {
 
 /// A file of which it is known what to read.
 pub(crate) struct OpenFile {
-    pub(crate) parts: Arc<FileParts>,
+    pub(crate) parts: Arc<FileContext>,
     pub(crate) rows: Opened,
 }
 
@@ -115,32 +115,29 @@ pub(crate) enum Opened {
 }
 
 impl OpenFile {
-    /// Opens a file of the table at `place`, or returns `None` where none of its rows is wanted.
+    /// Opens a file of the table at `root`, or returns `None` where none of its rows is wanted.
     pub(crate) async fn open(
-        place: &Place,
+        root: &TableRoot,
         meta: ObjectMeta,
         position: &Position,
-        wanted: &Wanted<'_>,
+        wanted: &ReadRequest<'_>,
     ) -> Result<Option<Self>> {
-        let relative = if place.is_pattern() {
-            meta.location.as_ref()
-        } else {
-            place.relative(&meta.location)
-        };
-        let name = place.display(&meta.location);
+        let relative =
+            if root.is_pattern() { meta.location.as_ref() } else { root.relative(&meta.location) };
+        let name = root.display(&meta.location);
         let folders = folder_values(relative, wanted.table_schema, &name)?;
         if wanted.options.format != Format::Parquet {
-            let file = TextFile { origin: TextOrigin::File(place, meta), options: wanted.options };
+            let file = TextFile { origin: TextOrigin::File(root, meta), options: wanted.options };
             return Self::open_text(&file, folders, position, wanted).await.map(Some);
         }
-        let InFile::Rows(condition) = wanted.conditions.in_file(&folders)? else { return Ok(None) };
-        let (assembly, in_file) = plan(&with_order(folders, &name, position, wanted), wanted);
-        let store = Arc::clone(&place.store);
-        let mut file = ParquetFile::open(store, meta, &name, &in_file, condition).await?;
-        if place.is_remote() {
+        let InFile::Rows(predicate) = wanted.predicates.in_file(&folders)? else { return Ok(None) };
+        let (projection, in_file) = plan(&with_order(folders, &name, position, wanted), wanted);
+        let store = Arc::clone(&root.store);
+        let mut file = ParquetFile::open(store, meta, &name, &in_file, predicate).await?;
+        if root.is_remote() {
             file.read_ahead(&(position.row..position.end()));
         }
-        Ok(Some(Self::new(name, assembly, Opened::Parquet(Arc::new(file)), wanted)))
+        Ok(Some(Self::new(name, projection, Opened::Parquet(Arc::new(file)), wanted)))
     }
 
     /// Opens a text from a position on, of which `folders` give some columns.
@@ -148,28 +145,28 @@ impl OpenFile {
         file: &TextFile<'_>,
         folders: Vec<(String, ScalarValue)>,
         position: &Position,
-        wanted: &Wanted<'_>,
+        wanted: &ReadRequest<'_>,
     ) -> Result<Self> {
         let folders = with_order(folders, &file.name(), position, wanted);
-        let (assembly, rows) = if wanted.options.format == Format::Csv {
+        let (projection, rows) = if wanted.options.format == Format::Csv {
             open_csv(file, folders, position, wanted).await?
         } else {
-            let (assembly, in_file) = plan(&folders, wanted);
+            let (projection, in_file) = plan(&folders, wanted);
             let (layout, content) = file.open_json(&in_file, position).await?;
-            (assembly, Opened::Text(Arc::new(layout), content))
+            (projection, Opened::Text(Arc::new(layout), content))
         };
-        Ok(Self::new(file.name(), assembly, rows, wanted))
+        Ok(Self::new(file.name(), projection, rows, wanted))
     }
 
-    fn new(name: String, assembly: Assembly, rows: Opened, wanted: &Wanted<'_>) -> Self {
+    fn new(name: String, projection: Projection, rows: Opened, wanted: &ReadRequest<'_>) -> Self {
         let (on_error, logged_rows) = (wanted.options.on_error, AtomicU64::new(0));
-        Self { parts: Arc::new(FileParts { name, assembly, on_error, logged_rows }), rows }
+        Self { parts: Arc::new(FileContext { name, projection, on_error, logged_rows }), rows }
     }
 }
 
 /// Reads a file, or a piece of it.
 pub(crate) struct FileReader {
-    parts: Arc<FileParts>,
+    parts: Arc<FileContext>,
     rows: FormatReader,
     position: Position,
     skipped_rows: u64,
@@ -225,7 +222,7 @@ impl SplitReader for FileReader {
             let wanted = self.remaining.min(rows.num_rows() as u64);
             self.remaining -= wanted;
             if wanted > 0 {
-                let rows = self.parts.assembly.assemble(rows.slice(0, wanted as usize), first)?;
+                let rows = self.parts.projection.assemble(rows.slice(0, wanted as usize), first)?;
                 return Ok(Read::Rows(rows));
             }
         }
@@ -253,8 +250,8 @@ async fn open_csv(
     file: &TextFile<'_>,
     mut known: Vec<(String, ScalarValue)>,
     position: &Position,
-    wanted: &Wanted<'_>,
-) -> Result<(Assembly, Opened)> {
+    wanted: &ReadRequest<'_>,
+) -> Result<(Projection, Opened)> {
     let declared = wanted.table_schema.fields();
     let columns = declared.iter().map(|field| field.name().clone()).collect::<Vec<_>>();
     let in_file = columns.iter().filter(|name| known.iter().all(|(known, _)| known != *name));
@@ -263,9 +260,9 @@ async fn open_csv(
         let lacking = lacking(&layout, declared, &known, &file.name())?;
         known.extend(lacking);
     }
-    let (assembly, in_file) = plan(&known, wanted);
+    let (projection, in_file) = plan(&known, wanted);
     let (layout, content) = file.open_csv(layout, &in_file, position)?;
-    Ok((assembly, Opened::Text(Arc::new(layout), content)))
+    Ok((projection, Opened::Text(Arc::new(layout), content)))
 }
 
 /// Returns the nulls of the columns that neither a header nor folders have.
@@ -320,7 +317,7 @@ fn with_order(
     mut known: Vec<(String, ScalarValue)>,
     name: &str,
     position: &Position,
-    wanted: &Wanted<'_>,
+    wanted: &ReadRequest<'_>,
 ) -> Vec<(String, ScalarValue)> {
     let Some(columns) = wanted.order_columns else { return known };
     // Only files that are ranked by their times may have one rank.
@@ -354,11 +351,11 @@ fn folder_values(
 ///
 /// Where rows that do not fit are left out, all columns are read: which rows there are must not
 /// depend on the columns that a query looks at.
-fn plan(known: &[(String, ScalarValue)], wanted: &Wanted<'_>) -> (Assembly, SchemaRef) {
+fn plan(known: &[(String, ScalarValue)], wanted: &ReadRequest<'_>) -> (Projection, SchemaRef) {
     let mut in_file = Vec::new();
     let origin = |field: &FieldRef| {
-        if wanted.order_columns.is_some_and(|[.., place]| field.name() == place) {
-            return Origin::Place;
+        if wanted.order_columns.is_some_and(|[.., number]| field.name() == number) {
+            return Origin::RowNumber;
         }
         if let Some((_, value)) = known.iter().find(|(name, _)| name == field.name()) {
             return Origin::Known(value.clone());
@@ -375,6 +372,6 @@ fn plan(known: &[(String, ScalarValue)], wanted: &Wanted<'_>) -> (Assembly, Sche
         let declared = wanted.table_schema.fields().iter();
         in_file.extend(declared.filter(|field| !is_wanted(field)).cloned());
     }
-    let assembly = Assembly { schema: Arc::clone(wanted.schema), columns };
-    (assembly, Arc::new(Schema::new(in_file)))
+    let projection = Projection { schema: Arc::clone(wanted.schema), columns };
+    (projection, Arc::new(Schema::new(in_file)))
 }

@@ -74,7 +74,7 @@ impl TextPieces {
     }
 
     /// Returns where the next piece begins, in bytes and lines.
-    pub(crate) fn place(&self) -> (u64, u64) {
+    pub(crate) fn position(&self) -> (u64, u64) {
         (self.byte, self.lines)
     }
 
@@ -122,7 +122,7 @@ impl TextPieces {
         if self.dropped.0 == 0 || self.end.is_none() {
             return Ok(self.cut());
         }
-        let (byte, lines) = self.place();
+        let (byte, lines) = self.position();
         let dropped = std::mem::take(&mut self.dropped);
         (self.byte, self.lines) = (byte + dropped.0, lines + dropped.1);
         self.cut();
@@ -190,7 +190,7 @@ mod tests {
         let mut pieces = TextPieces::new(content, RecordEnds::csv(STYLE), SIZE, Growth::Fixed);
         let mut found = Vec::new();
         while pieces.has_more() {
-            let (byte, lines) = pieces.place();
+            let (byte, lines) = pieces.position();
             let mut piece = pieces.next().now_or_never().expect("all is in memory").unwrap();
             assert_eq!((piece.byte(), piece.lines()), (byte, lines));
             let mut text = Vec::new();

@@ -10,14 +10,14 @@ use object_store::ObjectMeta;
 
 use super::blocks::Blocks;
 use super::position::Position;
-use super::reader::FileParts;
+use super::reader::FileContext;
 use super::text_content::TextContent;
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::options::Options;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::format::{
-    CsvDecoder, CsvStyle, Decoded, Excess, FirstRecord, Format, JSON_LINE_BYTES_MAX, JsonDecoder,
-    Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, after_mark, first_record, hint, is_header,
-    names,
+    CsvDecoder, CsvStyle, Decoded, ExceededLimit, FirstRecord, Format, JSON_LINE_BYTES_MAX,
+    JsonDecoder, Malformed, RECORD_BYTES_MAX, RecordEnds, RowDecoder, bom_length, first_record,
+    hint, is_header, names,
 };
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
@@ -30,7 +30,7 @@ pub(crate) struct TextFile<'a> {
 
 /// Where a text comes from.
 pub(crate) enum TextOrigin<'a> {
-    File(&'a Place, ObjectMeta),
+    File(&'a TableRoot, ObjectMeta),
     Input(&'a Storage, &'a Input),
 }
 
@@ -76,8 +76,8 @@ impl TextLayout {
     /// Returns the record that begins on `line` as malformed if so many bytes pass the limit.
     pub(crate) fn oversized(&self, line: u64, bytes: u64) -> Option<Malformed> {
         let (limit, excess) = match self.format {
-            TextFormat::Csv { .. } => (RECORD_BYTES_MAX, Excess::CsvBytes),
-            TextFormat::Json => (JSON_LINE_BYTES_MAX, Excess::JsonBytes),
+            TextFormat::Csv { .. } => (RECORD_BYTES_MAX, ExceededLimit::CsvBytes),
+            TextFormat::Json => (JSON_LINE_BYTES_MAX, ExceededLimit::JsonBytes),
         };
         (bytes > limit as u64).then(|| Malformed { line, reason: excess.to_string() })
     }
@@ -95,15 +95,15 @@ impl TextFile<'_> {
     /// Returns the name for people.
     pub(crate) fn name(&self) -> String {
         match &self.origin {
-            TextOrigin::File(place, meta) => place.display(&meta.location),
+            TextOrigin::File(root, meta) => root.display(&meta.location),
             TextOrigin::Input(_, input) => input.to_string(),
         }
     }
 
     fn blocks(&self, content: Range<u64>) -> Result<Blocks> {
         match &self.origin {
-            TextOrigin::File(place, meta) => {
-                Blocks::of_file(place, meta.clone(), self.options, content)
+            TextOrigin::File(root, meta) => {
+                Blocks::of_file(root, meta.clone(), self.options, content)
             }
             TextOrigin::Input(storage, input) => {
                 let compression = self.options.compression_of(&input.to_string());
@@ -209,7 +209,7 @@ impl TextFile<'_> {
         if position.byte > 0 {
             return Ok((layout, self.content_at(position)?));
         }
-        let (mark, begin) = self.look(position.start()..position.end(), after_mark).await?;
+        let (mark, begin) = self.look(position.start()..position.end(), bom_length).await?;
         Ok((layout, self.content(begin, mark as u64, 0, position)?))
     }
 
@@ -264,7 +264,7 @@ impl TextRows {
     }
 
     /// Returns the next rows, or `None` at the end. Dropping the future loses nothing.
-    pub(crate) async fn read(&mut self, file: &FileParts) -> Result<Option<Decoded>> {
+    pub(crate) async fn read(&mut self, file: &FileContext) -> Result<Option<Decoded>> {
         if self.ended {
             return Ok(None);
         }

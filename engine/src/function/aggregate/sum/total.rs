@@ -107,14 +107,14 @@ impl SumResult {
                 Some(result) => result,
                 // What lies under a null is no sum.
                 None if sums.is_null(row) => R::Native::default(),
-                None => return Err(self.misfit::<W>(*sum)),
+                None => return Err(self.overflow::<W>(*sum)),
             });
         }
         let results = PrimitiveArray::<R>::new(results.into(), sums.nulls().cloned());
         Ok(Arc::new(results.with_data_type(self.data_type.clone())))
     }
 
-    fn misfit<W: Total>(&self, sum: W::Native) -> DataFusionError {
+    fn overflow<W: Total>(&self, sum: W::Native) -> DataFusionError {
         let scale = match self.data_type {
             DataType::Decimal128(_, scale) => scale,
             _ => 0,

@@ -34,7 +34,7 @@ pub(super) fn compute(
 ) -> Result<ColumnarValue> {
     let found = apply(left, right, |left, right| kernel(arithmetic, left, right));
     match found {
-        Err(error) if is_misfit(&error) => {}
+        Err(error) if is_overflow(&error) => {}
         found => return found,
     }
     // A result does not fit, or there was no room for a dividend on the way, which is not seldom
@@ -93,7 +93,7 @@ pub(super) fn negate(operand: &ColumnarValue) -> Result<ColumnarValue> {
     }
 }
 
-fn is_misfit(error: &DataFusionError) -> bool {
+fn is_overflow(error: &DataFusionError) -> bool {
     let DataFusionError::ArrowError(error, _) = error else { return false };
     matches!(**error, ArrowError::ArithmeticOverflow(_) | ArrowError::InvalidArgumentError(_))
 }
@@ -195,7 +195,7 @@ fn compute_wide(
         let Some(fitting) = wide.and_then(i256::to_i128).filter(fits) else {
             let (left, right) =
                 (array_value_to_string(left, row)?, array_value_to_string(right, row)?);
-            return Err(arithmetic.misfit(&left, &right, &kind));
+            return Err(arithmetic.overflow(&left, &right, &kind));
         };
         *result = fitting;
     }

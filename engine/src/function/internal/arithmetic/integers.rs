@@ -20,7 +20,7 @@ use datafusion::logical_expr::ColumnarValue;
 use super::Arithmetic;
 
 /// A result as it is wrapped, and whether it does not fit.
-trait Whole: ArrowNativeTypeOp + std::fmt::Display {
+trait Integer: ArrowNativeTypeOp + std::fmt::Display {
     fn add(self, other: Self) -> (Self, bool);
     fn subtract(self, other: Self) -> (Self, bool);
     fn multiply(self, other: Self) -> (Self, bool);
@@ -28,7 +28,7 @@ trait Whole: ArrowNativeTypeOp + std::fmt::Display {
 
 macro_rules! signed {
     ($($native:ty),*) => {$(
-        impl Whole for $native {
+        impl Integer for $native {
             #[inline]
             fn add(self, other: Self) -> (Self, bool) {
                 // A sum has a sign that neither summand has only where it does not fit. Said so,
@@ -53,7 +53,7 @@ macro_rules! signed {
 
 macro_rules! unsigned {
     ($($native:ty),*) => {$(
-        impl Whole for $native {
+        impl Integer for $native {
             #[inline]
             fn add(self, other: Self) -> (Self, bool) {
                 let sum = self.wrapping_add(other);
@@ -114,18 +114,18 @@ pub(super) fn negate(operand: &ColumnarValue, data_type: &DataType) -> Result<Co
     with_type!(data_type, of(Arithmetic::Negate, &zero, operand))
 }
 
-fn of<T: ArrowPrimitiveType<Native: Whole>>(
+fn of<T: ArrowPrimitiveType<Native: Integer>>(
     arithmetic: Arithmetic,
     left: &ColumnarValue,
     right: &ColumnarValue,
 ) -> Result<ColumnarValue> {
     let (left, right) = (Operand::<T>::new(left)?, Operand::<T>::new(right)?);
     match arithmetic {
-        Arithmetic::Add => rows(arithmetic, &left, &right, Whole::add),
+        Arithmetic::Add => rows(arithmetic, &left, &right, Integer::add),
         Arithmetic::Subtract | Arithmetic::Negate => {
-            rows(arithmetic, &left, &right, Whole::subtract)
+            rows(arithmetic, &left, &right, Integer::subtract)
         }
-        Arithmetic::Multiply => rows(arithmetic, &left, &right, Whole::multiply),
+        Arithmetic::Multiply => rows(arithmetic, &left, &right, Integer::multiply),
         Arithmetic::Divide => internal_err!("whole numbers are divided elsewhere"),
     }
 }
@@ -170,16 +170,16 @@ fn typed<T: ArrowPrimitiveType>(array: &ArrayRef) -> Result<&PrimitiveArray<T>> 
     })
 }
 
-fn rows<T: ArrowPrimitiveType<Native: Whole>>(
+fn rows<T: ArrowPrimitiveType<Native: Integer>>(
     arithmetic: Arithmetic,
     left: &Operand<'_, T>,
     right: &Operand<'_, T>,
     operation: impl Fn(T::Native, T::Native) -> (T::Native, bool),
 ) -> Result<ColumnarValue> {
-    let mut misfits = false;
+    let mut overflows = false;
     let mut compute = |left: T::Native, right: T::Native| {
-        let (result, misfit) = operation(left, right);
-        misfits |= misfit;
+        let (result, overflow) = operation(left, right);
+        overflows |= overflow;
         result
     };
     let values: Vec<T::Native> = match (left, right) {
@@ -201,14 +201,14 @@ fn rows<T: ArrowPrimitiveType<Native: Whole>>(
         }
     };
     let nulls = NullBuffer::union(left.nulls(), right.nulls());
-    if misfits {
+    if overflows {
         let counts = |row: &usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row));
-        let misfit = (0..values.len())
+        let overflow = (0..values.len())
             .filter(counts)
             .map(|row| (left.value(row), right.value(row)))
             .find(|(left, right)| operation(*left, *right).1);
-        if let Some((left, right)) = misfit {
-            return Err(arithmetic.misfit(&left.to_string(), &right.to_string(), &T::DATA_TYPE));
+        if let Some((left, right)) = overflow {
+            return Err(arithmetic.overflow(&left.to_string(), &right.to_string(), &T::DATA_TYPE));
         }
     }
     let results = PrimitiveArray::<T>::new(values.into(), nulls);

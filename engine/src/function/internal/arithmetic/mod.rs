@@ -113,7 +113,7 @@ impl Arithmetic {
     }
 
     /// Says that a result does not fit.
-    fn misfit(self, left: &str, right: &str, data_type: &DataType) -> DataFusionError {
+    fn overflow(self, left: &str, right: &str, data_type: &DataType) -> DataFusionError {
         let right = if right.starts_with('-') { format!("({right})") } else { right.to_owned() };
         let computed = match self {
             Self::Negate => format!("-{right}"),

@@ -27,7 +27,7 @@ use datafusion::prelude::SessionConfig;
 use datafusion_proto::bytes::Serializeable;
 
 use self::evaluation::Program;
-use crate::function::pattern_cache::Lately;
+use crate::function::pattern_cache::PatternCache;
 use crate::function::registry;
 use crate::time::{ClockRef, SystemClock};
 pub use crate::wording::function_names::STAGED;
@@ -105,7 +105,7 @@ fn scalar_functions() -> TaskContext {
 }
 
 thread_local! {
-    static COMPILED: RefCell<Lately<Program>> = const { RefCell::new(Lately::new()) };
+    static COMPILED: RefCell<PatternCache<Program>> = const { RefCell::new(PatternCache::new()) };
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

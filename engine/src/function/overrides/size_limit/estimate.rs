@@ -16,11 +16,11 @@ use datafusion::logical_expr::{
 use super::{MAX_LENGTH, check_sizes, element_bytes, string_argument};
 use crate::batch::size::array_bytes;
 use crate::function::scalar::regexp::compiled;
-use crate::function::udf::{Integers, Texts};
+use crate::function::udf::{Integers, Strings};
 pub use crate::wording::function_names::CHECKED_CONCAT;
 
 /// The functions that [`check`] knows.
-pub(crate) const GROWING: &[&str] = &[
+pub(crate) const ESTIMATED: &[&str] = &[
     "array_concat",
     "array_to_string",
     "concat",
@@ -80,7 +80,7 @@ fn computed_rows(args: &ScalarFunctionArgs) -> usize {
 fn check_replace(args: &ScalarFunctionArgs) -> Result<()> {
     let [text, from, to] = [0, 1, 2].map(|index| string_argument(args, index, ""));
     let (text, from, to) = (text?, from?, to?);
-    let (text, from, to) = (Texts::of(&text)?, Texts::of(&from)?, Texts::of(&to)?);
+    let (text, from, to) = (Strings::of(&text)?, Strings::of(&from)?, Strings::of(&to)?);
     let bytes = |row| {
         let (text, from, to) = (text.get(row)?, from.get(row)?, to.get(row)?);
         let growth = to.len().saturating_sub(from.len());
@@ -95,8 +95,8 @@ fn check_replace(args: &ScalarFunctionArgs) -> Result<()> {
 fn check_regexp_replace(args: &ScalarFunctionArgs) -> Result<()> {
     let [text, pattern, to, flags] = [0, 1, 2, 3].map(|index| string_argument(args, index, ""));
     let (text, pattern, to, flags) = (text?, pattern?, to?, flags?);
-    let (text, pattern) = (Texts::of(&text)?, Texts::of(&pattern)?);
-    let (to, flags) = (Texts::of(&to)?, Texts::of(&flags)?);
+    let (text, pattern) = (Strings::of(&text)?, Strings::of(&pattern)?);
+    let (to, flags) = (Strings::of(&to)?, Strings::of(&flags)?);
     let bytes = |row| {
         let (text, to) = (text.get(row)?, to.get(row)?);
         let most = (2 * text.len() + 1).saturating_mul(to.len() + 1);
@@ -131,7 +131,7 @@ fn check_array_to_string(args: &ScalarFunctionArgs) -> Result<()> {
     let counts = counts.cast_to(&DataType::Int64, None)?;
     let counts = Integers::of(&counts)?;
     let (separator, null) = (string_argument(args, 1, "")?, string_argument(args, 2, "")?);
-    let added = [Texts::of(&separator)?, Texts::of(&null)?];
+    let added = [Strings::of(&separator)?, Strings::of(&null)?];
     let bytes = |row| {
         let each: usize = added.iter().map(|text| text.get(row).map_or(0, str::len)).sum();
         counts.get(row).unwrap_or_default().saturating_mul(each as i64)
@@ -170,7 +170,7 @@ impl ScalarUDFImpl for CheckedConcat {
 
     /// Counts a constant once for each row: the caller turns the result into a column.
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let parts = args.args.iter().map(Texts::of).collect::<Result<Vec<_>>>()?;
+        let parts = args.args.iter().map(Strings::of).collect::<Result<Vec<_>>>()?;
         let bytes = |row| parts.iter().map(|part| part.get(row).map(str::len)).sum();
         check_sizes("concatenation", (0..args.number_rows).map(|row| saturated(bytes(row))))?;
         match args.args.as_slice() {
@@ -184,7 +184,7 @@ impl ScalarUDFImpl for CheckedConcat {
     }
 }
 
-fn concatenated(parts: &[Texts<'_>], rows: usize) -> ArrayRef {
+fn concatenated(parts: &[Strings<'_>], rows: usize) -> ArrayRef {
     let (mut result, mut text) = (StringViewBuilder::with_capacity(rows), String::new());
     for row in 0..rows {
         let is_known = parts.iter().all(|part| part.get(row).is_some());
@@ -200,13 +200,13 @@ mod tests {
     use datafusion::functions::{regex, string};
 
     use super::*;
-    use crate::function::overrides::size_limit::of_scalar;
+    use crate::function::overrides::size_limit::wrap_scalar;
     use crate::function::udf::testing::{call, results, text, texts};
 
     fn run(name: &str, args: Vec<ColumnarValue>, rows: usize) -> Result<ArrayRef> {
         let functions =
             [string::replace(), string::concat(), string::concat_ws(), regex::regexp_replace()];
-        call(&[&functions.map(of_scalar)[..], &[checked_concat()]].concat(), name, args, rows)
+        call(&[&functions.map(wrap_scalar)[..], &[checked_concat()]].concat(), name, args, rows)
     }
 
     #[test]

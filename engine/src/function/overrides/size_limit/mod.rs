@@ -12,29 +12,29 @@ use datafusion::common::{ScalarValue, exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
-use self::estimate::GROWING;
+use self::estimate::ESTIMATED;
 use crate::batch::size::array_bytes;
-use crate::function::udf::{Integers, Texts, called_by, is_wrapped};
+use crate::function::udf::{Integers, Strings, is_wrapped, with_invoke};
 
 /// The functions that count from one number to another.
-const COUNTING: &[&str] = &["generate_series", "range"];
+const SERIES: &[&str] = &["generate_series", "range"];
 
 /// The functions; their second argument is a length.
-const BOUNDED: &[&str] = &["array_repeat", "array_resize", "lpad", "repeat", "rpad"];
+const WITH_LENGTH: &[&str] = &["array_repeat", "array_resize", "lpad", "repeat", "rpad"];
 
 /// The functions whose second and third arguments are places in an array.
-const OF_PLACES: &[&str] = &["array_element", "array_slice"];
+const WITH_INDEX: &[&str] = &["array_element", "array_slice"];
 
 /// The most bytes that one value may have.
 pub const MAX_LENGTH: i64 = 100_000_000;
 
 /// The most bytes that the values of a batch may have together: their offsets are of 32 bits.
-const MAX_TOGETHER: i64 = i32::MAX as i64;
+const BATCH_BYTES_MAX: i64 = i32::MAX as i64;
 
 /// Bounds a function, if it is one of these.
-pub(crate) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    if has_size_limit(udf.name()) || OF_PLACES.contains(&udf.name()) {
-        return called_by(call, udf);
+pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+    if has_size_limit(udf.name()) || WITH_INDEX.contains(&udf.name()) {
+        return with_invoke(call, udf);
     }
     udf
 }
@@ -42,25 +42,25 @@ pub(crate) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
 /// Tells whether a function can return values that are much larger than its arguments.
 #[must_use]
 pub fn has_size_limit(name: &str) -> bool {
-    [BOUNDED, COUNTING, GROWING].iter().any(|functions| functions.contains(&name))
+    [WITH_LENGTH, SERIES, ESTIMATED].iter().any(|functions| functions.contains(&name))
 }
 
 /// Adds the size check to a function that DataFusion took from its own library instead of the
 /// registry. Returns `None` if the function has the check or needs none.
 #[must_use]
 pub fn with_size_limit(function: &Arc<ScalarUDF>) -> Option<Arc<ScalarUDF>> {
-    let lacks_check = GROWING.contains(&function.name()) && !is_wrapped(function);
-    lacks_check.then(|| called_by(call, Arc::clone(function)))
+    let lacks_check = ESTIMATED.contains(&function.name()) && !is_wrapped(function);
+    lacks_check.then(|| with_invoke(call, Arc::clone(function)))
 }
 
 fn call(inner: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-    if OF_PLACES.contains(&inner.name()) {
+    if WITH_INDEX.contains(&inner.name()) {
         for place in args.args.iter_mut().skip(1).take(2) {
             *place = of_an_array(place)?;
         }
-    } else if COUNTING.contains(&inner.name()) {
+    } else if SERIES.contains(&inner.name()) {
         return count(inner, args);
-    } else if GROWING.contains(&inner.name()) {
+    } else if ESTIMATED.contains(&inner.name()) {
         estimate::check(inner.name(), &args)?;
     } else if let Some(lengths) = args.args.get_mut(1) {
         *lengths = from_zero(lengths)?;
@@ -108,13 +108,13 @@ fn check(name: &str, args: &ScalarFunctionArgs) -> Result<()> {
     match name {
         "repeat" => {
             let texts = text(0)?;
-            let texts = Texts::of(&texts)?;
+            let texts = Strings::of(&texts)?;
             let bytes = |row| texts.get(row).map_or(0, |text| text.len() as i64);
             check_rows(name, args, |row, count| count.saturating_mul(bytes(row)))
         }
         "lpad" | "rpad" => {
             let (texts, fills) = (text(0)?, text(2)?);
-            let (texts, fills) = (Texts::of(&texts)?, Texts::of(&fills)?);
+            let (texts, fills) = (Strings::of(&texts)?, Strings::of(&fills)?);
             check_rows(name, args, |row, length| {
                 let both = texts.get(row).zip(fills.get(row));
                 both.map_or(0, |(text, fill)| padded_bytes(text, fill, length))
@@ -178,9 +178,9 @@ pub(crate) fn check_sizes(name: &str, sizes: impl IntoIterator<Item = i64>) -> R
                 name()
             );
         }
-        if together > MAX_TOGETHER {
+        if together > BATCH_BYTES_MAX {
             return exec_err!(
-                "{} would make values that are too long together, at most {MAX_TOGETHER} bytes \
+                "{} would make values that are too long together, at most {BATCH_BYTES_MAX} bytes \
                  are possible for one batch of rows",
                 name()
             );
@@ -256,7 +256,7 @@ mod tests {
             array_resize_udf(),
             array_element_udf(),
         ];
-        call(&functions.map(of_scalar), name, args, rows)
+        call(&functions.map(wrap_scalar), name, args, rows)
     }
 
     #[track_caller]

@@ -39,17 +39,17 @@ const AGGREGATES: &[&str] = &["approx_distinct", "regr_count"];
 const WINDOWS: &[&str] = &["dense_rank", "ntile", "rank", "row_number"];
 
 /// Returns a scalar function that returns SQL's types.
-pub(crate) fn of_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
+pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if SCALARS.contains(&udf.name()) { sql_scalar(udf) } else { udf }
 }
 
 /// Returns an aggregate function that returns SQL's types.
-pub(crate) fn of_aggregate(udf: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
+pub(crate) fn wrap_aggregate(udf: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     if AGGREGATES.contains(&udf.name()) { sql_aggregate(udf) } else { udf }
 }
 
 /// Returns a window function that returns SQL's types.
-pub(crate) fn of_window(udf: Arc<WindowUDF>) -> Arc<WindowUDF> {
+pub(crate) fn wrap_window(udf: Arc<WindowUDF>) -> Arc<WindowUDF> {
     if WINDOWS.contains(&udf.name()) { sql_window(udf) } else { udf }
 }
 

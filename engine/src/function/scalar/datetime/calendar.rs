@@ -35,7 +35,7 @@ pub(crate) const DAYS: [&str; 7] =
 
 /// A moment by the parts of its date and time.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Moment {
+pub(crate) struct DateTimeParts {
     pub(crate) year: i64,
     pub(crate) month: u32,
     pub(crate) day: u32,
@@ -47,7 +47,7 @@ pub(crate) struct Moment {
     pub(crate) micros: i64,
 }
 
-impl Moment {
+impl DateTimeParts {
     /// Takes a moment apart, in microseconds since 1970.
     pub(crate) fn new(micros: i64) -> Self {
         let days = micros.div_euclid(MICROS_PER_DAY);
@@ -280,7 +280,7 @@ mod tests {
         ] {
             let (year, month, day) = date;
             let micros = days_from_civil(year, month, day) * MICROS_PER_DAY;
-            assert_eq!(Moment::new(micros).iso_week(), expected, "{date:?}");
+            assert_eq!(DateTimeParts::new(micros).iso_week(), expected, "{date:?}");
         }
     }
 }

@@ -13,9 +13,9 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND, civil_from_days, counts_of_numbers};
-use super::java_pattern::DatePattern;
-use crate::function::internal::floor_cast::to_coarser;
-use crate::function::udf::{Check, Integers, Scalar, Texts};
+use super::java_pattern::JavaPattern;
+use crate::function::internal::floor_cast::floor_cast;
+use crate::function::udf::{Check, Integers, SimpleUdf, Strings};
 
 pub(crate) const TEXT: DataType = DataType::Utf8View;
 pub(crate) const MILLIS: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
@@ -27,7 +27,7 @@ const DOUBLE: DataType = DataType::Float64;
 const DECIMAL: DataType = DataType::Decimal128(38, 0);
 
 /// Compiles a pattern of Java's that is a literal, so that a mistake in it is told at once.
-pub(crate) const JAVA_PATTERN: Check = |pattern, _| DatePattern::cached(pattern).map(drop);
+pub(crate) const JAVA_PATTERN: Check = |pattern, _| JavaPattern::cached(pattern).map(drop);
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let texts: &[&[DataType]] = &[&[TEXT], &[TEXT, TEXT]];
@@ -35,10 +35,10 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let scaled: &[&[DataType]] = &[&[INTEGER, INTEGER], &[DECIMAL, INTEGER], &[DOUBLE, INTEGER]];
     let days: &[&[DataType]] = &[&[DataType::Date32], &[MILLIS], &[MICROS], &[NANOS]];
     vec![
-        Scalar::strict("to_timestamp", &[texts, numbers].concat(), timestamp_type, to_timestamp)
+        SimpleUdf::strict("to_timestamp", &[texts, numbers].concat(), timestamp_type, to_timestamp)
             .checking(1, JAVA_PATTERN)
             .udf(),
-        Scalar::strict(
+        SimpleUdf::strict(
             "to_timestamp_ltz",
             &[texts, numbers, scaled].concat(),
             |_| MILLIS,
@@ -46,10 +46,10 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
         )
         .checking(1, JAVA_PATTERN)
         .udf(),
-        Scalar::strict("to_date", &[texts, days].concat(), |_| DataType::Date32, to_date)
+        SimpleUdf::strict("to_date", &[texts, days].concat(), |_| DataType::Date32, to_date)
             .checking(1, JAVA_PATTERN)
             .udf(),
-        Scalar::new(
+        SimpleUdf::new(
             "timestampdiff",
             &[&[TEXT, MILLIS, MILLIS], &[TEXT, MICROS, MICROS], &[TEXT, NANOS, NANOS]],
             |_| DataType::Int64,
@@ -68,16 +68,16 @@ fn timestamp_type(types: &[DataType]) -> DataType {
 }
 
 /// Reads texts by a pattern, each a moment in microseconds; what does not fit is null.
-fn parse_moments(args: &ScalarFunctionArgs, mut append: impl FnMut(Option<i64>)) -> Result<()> {
-    let (texts, patterns) = (Texts::new(args, 0)?, Texts::new(args, 1)?);
+fn parse_timestamps(args: &ScalarFunctionArgs, mut append: impl FnMut(Option<i64>)) -> Result<()> {
+    let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let literal = match patterns {
-        Texts::Scalar(Some(pattern)) => Some(DatePattern::cached(pattern)?),
+        Strings::Scalar(Some(pattern)) => Some(JavaPattern::cached(pattern)?),
         _ => None,
     };
     for row in 0..args.number_rows {
         let parsed = match (texts.get(row), patterns.get(row), &literal) {
             (Some(text), _, Some(pattern)) => pattern.parse(text),
-            (Some(text), Some(pattern), None) => DatePattern::cached(pattern)?.parse(text),
+            (Some(text), Some(pattern), None) => JavaPattern::cached(pattern)?.parse(text),
             _ => None,
         };
         append(parsed);
@@ -86,9 +86,9 @@ fn parse_moments(args: &ScalarFunctionArgs, mut append: impl FnMut(Option<i64>))
 }
 
 /// Returns an argument's moments in microseconds.
-pub(crate) fn moments(args: &ScalarFunctionArgs, index: usize) -> Result<ArrayRef> {
+pub(crate) fn timestamps(args: &ScalarFunctionArgs, index: usize) -> Result<ArrayRef> {
     let array = args.args[index].to_array(args.number_rows)?;
-    Ok(to_coarser(&array, &MICROS)?)
+    Ok(floor_cast(&array, &MICROS)?)
 }
 
 /// Returns the microseconds of an argument's numbers; see [`counts_of_numbers`].
@@ -117,7 +117,9 @@ fn to_timestamp(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
         return Ok(cast(&array, &MILLIS)?);
     }
     let mut out = TimestampMillisecondBuilder::with_capacity(args.number_rows);
-    parse_moments(args, |micros| out.append_option(micros.map(|micros| micros.div_euclid(1000))))?;
+    parse_timestamps(args, |micros| {
+        out.append_option(micros.map(|micros| micros.div_euclid(1000)))
+    })?;
     Ok(Arc::new(out.finish()))
 }
 
@@ -151,12 +153,12 @@ fn to_date(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     }
     let mut out = Date32Builder::with_capacity(args.number_rows);
     let day = |micros: i64| micros.div_euclid(MICROS_PER_DAY) as i32;
-    parse_moments(args, |micros| out.append_option(micros.map(day)))?;
+    parse_timestamps(args, |micros| out.append_option(micros.map(day)))?;
     Ok(Arc::new(out.finish()))
 }
 
 /// UNIX_TIMESTAMP(text [, pattern]); UNIX_TIMESTAMP(time).
-pub(crate) fn seconds_of_moments(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
+pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let mut out = Int64Builder::with_capacity(args.number_rows);
     let seconds = |micros: i64| micros.div_euclid(MICROS_PER_SECOND);
     if args.args.len() == 1 {
@@ -164,22 +166,22 @@ pub(crate) fn seconds_of_moments(args: &ScalarFunctionArgs) -> Result<ArrayRef> 
         // A text that is no time is null.
         let array = match array.data_type() {
             DataType::Utf8View => cast(&array, &MICROS)?,
-            _ => to_coarser(&array, &MICROS)?,
+            _ => floor_cast(&array, &MICROS)?,
         };
         let micros = array.as_primitive::<TimestampMicrosecondType>();
         out.extend(micros.iter().map(|micros| micros.map(seconds)));
     } else {
-        parse_moments(args, |micros| out.append_option(micros.map(seconds)))?;
+        parse_timestamps(args, |micros| out.append_option(micros.map(seconds)))?;
     }
     Ok(Arc::new(out.finish()))
 }
 
 /// TIMESTAMPDIFF(unit, from, to): whole units between two moments, towards zero.
 fn timestampdiff(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let Texts::Scalar(Some(unit)) = Texts::new(args, 0)? else {
+    let Strings::Scalar(Some(unit)) = Strings::new(args, 0)? else {
         return exec_err!("TIMESTAMPDIFF takes a unit such as SECOND");
     };
-    let (from, to) = (moments(args, 1)?, moments(args, 2)?);
+    let (from, to) = (timestamps(args, 1)?, timestamps(args, 2)?);
     let from = from.as_primitive::<TimestampMicrosecondType>();
     let to = to.as_primitive::<TimestampMicrosecondType>();
     let difference = difference(unit)?;
@@ -231,7 +233,7 @@ mod tests {
         call(&functions(), name, args, rows).unwrap_or_else(|error| panic!("{error}"))
     }
 
-    fn moment(millis: i64) -> ColumnarValue {
+    fn time(millis: i64) -> ColumnarValue {
         ColumnarValue::Scalar(ScalarValue::TimestampMillisecond(Some(millis), None))
     }
 
@@ -292,7 +294,7 @@ mod tests {
             ("MONTH", 30 * day, 61 * day, 1),
             ("YEAR", 0, 365 * day, 1),
         ] {
-            let array = run("timestampdiff", vec![text(unit), moment(from), moment(to)], 1);
+            let array = run("timestampdiff", vec![text(unit), time(from), time(to)], 1);
             assert_eq!(array.as_primitive::<Int64Type>().value(0), expected, "{unit} {from} {to}");
         }
     }

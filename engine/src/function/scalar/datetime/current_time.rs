@@ -12,8 +12,8 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use super::conversion::{MICROS, MILLIS, NANOS, TEXT, seconds_of_moments};
-use crate::function::udf::fitted;
+use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
+use crate::function::udf::coerce_strictly;
 use crate::time::{ClockRef, DAY_MS, TimestampMs};
 
 /// What part of the current time a function returns.
@@ -56,12 +56,12 @@ pub fn is_current_time(name: &str) -> bool {
 
 thread_local! {
     /// The time at which the rows were taken that this thread computes on.
-    static TAKEN_AT: Cell<Option<TimestampMs>> = const { Cell::new(None) };
+    static BATCH_TIME: Cell<Option<TimestampMs>> = const { Cell::new(None) };
 }
 
 /// Computes on rows that were taken at a time, which is the current time for their expressions.
-pub(crate) fn at<T>(taken_at: TimestampMs, compute: impl FnOnce() -> T) -> T {
-    let _restored = Restored(TAKEN_AT.replace(Some(taken_at)));
+pub(crate) fn with_current_time<T>(batch_time: TimestampMs, compute: impl FnOnce() -> T) -> T {
+    let _restored = Restored(BATCH_TIME.replace(Some(batch_time)));
     compute()
 }
 
@@ -70,7 +70,7 @@ struct Restored(Option<TimestampMs>);
 
 impl Drop for Restored {
     fn drop(&mut self) {
-        TAKEN_AT.set(self.0);
+        BATCH_TIME.set(self.0);
     }
 }
 
@@ -123,7 +123,7 @@ impl ScalarUDFImpl for CurrentTime {
     }
 
     fn coerce_types(&self, found: &[DataType]) -> Result<Vec<DataType>> {
-        let fits = SECONDS_OF.iter().find_map(|wanted| fitted(found, wanted));
+        let fits = SECONDS_OF.iter().find_map(|wanted| coerce_strictly(found, wanted));
         fits.map_or_else(|| plan_err!("{} does not take these arguments", self.name), Ok)
     }
 
@@ -138,9 +138,9 @@ impl ScalarUDFImpl for CurrentTime {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if !args.args.is_empty() {
-            return seconds_of_moments(&args).map(ColumnarValue::Array);
+            return epoch_seconds(&args).map(ColumnarValue::Array);
         }
-        let now_ms = TAKEN_AT.get().unwrap_or_else(|| self.clock.now_ms());
+        let now_ms = BATCH_TIME.get().unwrap_or_else(|| self.clock.now_ms());
         Ok(ColumnarValue::Scalar(match self.part {
             Part::Timestamp => ScalarValue::TimestampMillisecond(Some(now_ms), None),
             Part::Date => ScalarValue::Date32(Some(now_ms.div_euclid(DAY_MS) as i32)),
@@ -185,7 +185,7 @@ mod tests {
             let array = call(&functions, "now", vec![], 1).unwrap();
             array.as_primitive::<TimestampMillisecondType>().value(0)
         };
-        assert_eq!(at(3, || (now(), at(4, now), now())), (3, 4, 3));
+        assert_eq!(with_current_time(3, || (now(), with_current_time(4, now), now())), (3, 4, 3));
         assert_eq!(now(), 5);
     }
 

@@ -15,11 +15,11 @@ use datafusion::functions::datetime;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 
 use super::calendar::MICROS_PER_SECOND;
-use super::conversion::{JAVA_PATTERN, MICROS, MILLIS, NANOS, TEXT, micros_of_numbers, moments};
-use super::java_pattern::DatePattern;
-use super::postgres_pattern::CharPattern;
-use crate::format::Times;
-use crate::function::udf::{Scalar, Texts};
+use super::conversion::{JAVA_PATTERN, MICROS, MILLIS, NANOS, TEXT, micros_of_numbers, timestamps};
+use super::java_pattern::JavaPattern;
+use super::postgres_pattern::PostgresPattern;
+use crate::format::TimestampFormatter;
+use crate::function::udf::{SimpleUdf, Strings};
 
 /// The function that a cast of a timestamp to a text is.
 pub const TIMESTAMP_TEXT: &str = "timestamp_text";
@@ -37,14 +37,15 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let seconds: Vec<&[DataType]> =
         numbers.iter().flat_map(|types| [&types[..1], &types[..]]).collect();
     vec![
-        Scalar::strict("date_format", &[times, &[&[TEXT, TEXT]]].concat(), text, date_format)
+        SimpleUdf::strict("date_format", &[times, &[&[TEXT, TEXT]]].concat(), text, date_format)
             .checking(1, JAVA_PATTERN)
             .udf(),
-        Scalar::strict("to_char", &[times, &[&[TIME, TEXT]]].concat(), text, to_char)
+        SimpleUdf::strict("to_char", &[times, &[&[TIME, TEXT]]].concat(), text, to_char)
             .checking(1, check_char_pattern)
             .udf(),
-        Scalar::new(TIMESTAMP_TEXT, &[&[MILLIS], &[MICROS], &[NANOS]], text, timestamp_text).udf(),
-        Scalar::strict("from_unixtime", &seconds, text, from_unixtime)
+        SimpleUdf::new(TIMESTAMP_TEXT, &[&[MILLIS], &[MICROS], &[NANOS]], text, timestamp_text)
+            .udf(),
+        SimpleUdf::strict("from_unixtime", &seconds, text, from_unixtime)
             .checking(1, JAVA_PATTERN)
             .udf(),
     ]
@@ -62,28 +63,28 @@ pub(crate) trait Pattern {
 
 /// Formats moments in microseconds, one pattern for all of them or one per row, which `compiled`
 /// makes of its text.
-fn format_moments<P: Pattern>(
+fn format_timestamps<P: Pattern>(
     rows: usize,
-    moment: impl Fn(usize) -> Option<i64>,
-    patterns: Texts<'_>,
+    time: impl Fn(usize) -> Option<i64>,
+    patterns: Strings<'_>,
     compiled: impl Fn(&str) -> Result<Rc<P>>,
 ) -> Result<ArrayRef> {
     let mut out = StringViewBuilder::with_capacity(rows);
     let mut text = String::new();
-    if let Texts::Scalar(Some(pattern)) = patterns {
+    if let Strings::Scalar(Some(pattern)) = patterns {
         let pattern = compiled(pattern)?;
         let resolution = pattern.resolution_micros();
         // Rows come in the order of time: most have the text of the row before.
         let mut row = 0;
         while row < rows {
-            let Some(micros) = moment(row) else {
+            let Some(micros) = time(row) else {
                 out.append_null();
                 row += 1;
                 continue;
             };
             let past = micros.rem_euclid(resolution);
             let span = micros.saturating_sub(past)..micros.saturating_add(resolution - past);
-            let is_alike = |row: &usize| moment(*row).is_some_and(|other| span.contains(&other));
+            let is_alike = |row: &usize| time(*row).is_some_and(|other| span.contains(&other));
             let alike = 1 + (row + 1..rows).take_while(is_alike).count();
             text.clear();
             pattern.format(micros, &mut text);
@@ -93,7 +94,7 @@ fn format_moments<P: Pattern>(
         return Ok(Arc::new(out.finish()));
     }
     for row in 0..rows {
-        match (moment(row), patterns.get(row)) {
+        match (time(row), patterns.get(row)) {
             (Some(micros), Some(pattern)) => {
                 text.clear();
                 compiled(pattern)?.format(micros, &mut text);
@@ -115,57 +116,57 @@ fn timestamp_text(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
         _ => (TimeUnit::Millisecond, 3),
     };
     let mut out = StringViewBuilder::with_capacity(args.number_rows);
-    let times = Times::new(unit, false).with_digits_min(digits);
+    let times = TimestampFormatter::new(unit, false).with_digits_min(digits);
     times.each_text(&array, |text| out.append_option(text))?;
     Ok(Arc::new(out.finish()))
 }
 
 /// DATE_FORMAT(time, Java's pattern).
 fn date_format(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    format_times(args, DatePattern::cached)
+    format_times(args, JavaPattern::cached)
 }
 
 fn format_times<P: Pattern>(
     args: &ScalarFunctionArgs,
     compiled: impl Fn(&str) -> Result<Rc<P>>,
 ) -> Result<ArrayRef> {
-    let patterns = Texts::new(args, 1)?;
+    let patterns = Strings::new(args, 1)?;
     let array = args.args[0].to_array(args.number_rows)?;
     // The usual unit is not copied into another one.
     if let Some(millis) = array.as_primitive_opt::<TimestampMillisecondType>() {
-        let moment = |row| millis.is_valid(row).then(|| millis.value(row).saturating_mul(1000));
-        return format_moments(args.number_rows, moment, patterns, compiled);
+        let time = |row| millis.is_valid(row).then(|| millis.value(row).saturating_mul(1000));
+        return format_timestamps(args.number_rows, time, patterns, compiled);
     }
     if let Some(times) = array.as_primitive_opt::<Time32MillisecondType>() {
-        let moment = |row| times.is_valid(row).then(|| i64::from(times.value(row)) * 1000);
-        return format_moments(args.number_rows, moment, patterns, compiled);
+        let time = |row| times.is_valid(row).then(|| i64::from(times.value(row)) * 1000);
+        return format_timestamps(args.number_rows, time, patterns, compiled);
     }
-    let array = moments(args, 0)?;
+    let array = timestamps(args, 0)?;
     let micros = array.as_primitive::<TimestampMicrosecondType>();
-    let moment = |row| micros.is_valid(row).then(|| micros.value(row));
-    format_moments(args.number_rows, moment, patterns, compiled)
+    let time = |row| micros.is_valid(row).then(|| micros.value(row));
+    format_timestamps(args.number_rows, time, patterns, compiled)
 }
 
 /// FROM_UNIXTIME(seconds [, Java's pattern]).
 fn from_unixtime(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let micros = micros_of_numbers(args, 0, |_| Some(MICROS_PER_SECOND))?;
     let patterns = match args.args.len() {
-        1 => Texts::Scalar(Some(DEFAULT_PATTERN)),
-        _ => Texts::new(args, 1)?,
+        1 => Strings::Scalar(Some(DEFAULT_PATTERN)),
+        _ => Strings::new(args, 1)?,
     };
-    let moment = |row| micros.is_valid(row).then(|| micros.value(row));
-    format_moments(args.number_rows, moment, patterns, DatePattern::cached)
+    let time = |row| micros.is_valid(row).then(|| micros.value(row));
+    format_timestamps(args.number_rows, time, patterns, JavaPattern::cached)
 }
 
 /// TO_CHAR(time, PostgreSQL's pattern). One with a `%` is one of C's, which DataFusion has.
 fn to_char(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let patterns = Texts::new(args, 1)?;
+    let patterns = Strings::new(args, 1)?;
     match patterns {
-        Texts::Scalar(Some(pattern)) if pattern.contains('%') => {
+        Strings::Scalar(Some(pattern)) if pattern.contains('%') => {
             let times = args.args[0].to_array(args.number_rows)?;
             return with_percents(&times, pattern);
         }
-        Texts::Array(array) if array.iter().flatten().any(|pattern| pattern.contains('%')) => {
+        Strings::Array(array) if array.iter().flatten().any(|pattern| pattern.contains('%')) => {
             return row_by_row(args, patterns);
         }
         _ => {}
@@ -175,7 +176,7 @@ fn to_char(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
 }
 
 /// Formats rows of which some have patterns of C's.
-fn row_by_row(args: &ScalarFunctionArgs, patterns: Texts<'_>) -> Result<ArrayRef> {
+fn row_by_row(args: &ScalarFunctionArgs, patterns: Strings<'_>) -> Result<ArrayRef> {
     let times = args.args[0].to_array(args.number_rows)?;
     let mut out = StringViewBuilder::with_capacity(args.number_rows);
     for row in 0..args.number_rows {
@@ -197,8 +198,8 @@ fn row_by_row(args: &ScalarFunctionArgs, patterns: Texts<'_>) -> Result<ArrayRef
     Ok(Arc::new(out.finish()))
 }
 
-fn char_pattern(pattern: &str, of_time: bool) -> Result<Rc<CharPattern>> {
-    let compiled = CharPattern::cached(pattern)?;
+fn char_pattern(pattern: &str, of_time: bool) -> Result<Rc<PostgresPattern>> {
+    let compiled = PostgresPattern::cached(pattern)?;
     if of_time && compiled.has_date() {
         return exec_err!("TO_CHAR of a TIME has no date, for which '{pattern}' asks");
     }
@@ -245,7 +246,7 @@ mod tests {
         ColumnarValue::Array(Arc::new(array))
     }
 
-    fn moment(millis: i64) -> ColumnarValue {
+    fn time(millis: i64) -> ColumnarValue {
         ColumnarValue::Scalar(ScalarValue::TimestampMillisecond(Some(millis), None))
     }
 
@@ -278,7 +279,7 @@ mod tests {
 
     #[test]
     fn patterns_may_differ_by_row() {
-        let args = vec![moment(0), texts(&[Some("yyyy"), Some("MM"), None])];
+        let args = vec![time(0), texts(&[Some("yyyy"), Some("MM"), None])];
         assert_eq!(results(&run("date_format", args, 3)), [Some("1970"), Some("01"), None]);
     }
 
@@ -289,7 +290,7 @@ mod tests {
         assert_eq!(results(&array), [Some("1969-12-31 23:59:59.999"), None]);
         let array = run("to_char", vec![times, text("%Y/%m")], 2);
         assert_eq!(results(&array), [Some("1969/12"), None]);
-        let args = vec![moment(0), texts(&[Some("YYYY"), Some("%d.%m."), None, Some("Mon")])];
+        let args = vec![time(0), texts(&[Some("YYYY"), Some("%d.%m."), None, Some("Mon")])];
         let array = run("to_char", args, 4);
         assert_eq!(results(&array), [Some("1970"), Some("01.01."), None, Some("Jan")]);
     }

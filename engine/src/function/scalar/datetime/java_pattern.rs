@@ -7,18 +7,18 @@ use datafusion::common::exec_err;
 use datafusion::error::Result;
 
 use super::calendar::{
-    DAYS, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND, MONTHS, Moment,
-    days_from_civil, days_of_month, days_of_year, number,
+    DAYS, DateTimeParts, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND,
+    MONTHS, days_from_civil, days_of_month, days_of_year, number,
 };
 use super::formatting::Pattern;
-use crate::function::pattern_cache::Lately;
+use crate::function::pattern_cache::PatternCache;
 
 /// Letters that a pattern can have.
 const LETTERS: &str = "yuMLdDHhKkmsSaEQXZ";
 
 /// A compiled pattern.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct DatePattern {
+pub(crate) struct JavaPattern {
     items: Vec<Item>,
 }
 
@@ -31,10 +31,10 @@ enum Item {
 }
 
 thread_local! {
-    static COMPILED: RefCell<Lately<DatePattern>> = const { RefCell::new(Lately::new()) };
+    static COMPILED: RefCell<PatternCache<JavaPattern>> = const { RefCell::new(PatternCache::new()) };
 }
 
-impl DatePattern {
+impl JavaPattern {
     /// Returns a pattern, compiled once per thread while it is in use.
     ///
     /// # Errors
@@ -94,7 +94,7 @@ impl DatePattern {
     }
 }
 
-impl Pattern for DatePattern {
+impl Pattern for JavaPattern {
     fn resolution_micros(&self) -> i64 {
         let of_letter = |letter: char| match letter {
             'S' => 1,
@@ -111,11 +111,11 @@ impl Pattern for DatePattern {
     }
 
     fn format(&self, micros: i64, out: &mut String) {
-        let moment = Moment::new(micros);
+        let time = DateTimeParts::new(micros);
         for item in &self.items {
             match item {
                 Item::Literal(text) => out.push_str(text),
-                Item::Field(letter, count) => field(&moment, *letter, *count, out),
+                Item::Field(letter, count) => field(&time, *letter, *count, out),
             }
         }
     }
@@ -133,29 +133,29 @@ fn literal(items: &mut Vec<Item>, text: &str) {
 }
 
 /// Appends the text that a letter, so often in a row, stands for.
-fn field(moment: &Moment, letter: char, count: usize, out: &mut String) {
-    let month = MONTHS[moment.month as usize - 1];
+fn field(time: &DateTimeParts, letter: char, count: usize, out: &mut String) {
+    let month = MONTHS[time.month as usize - 1];
     match (letter, count) {
-        ('y' | 'u', 2) => number(moment.year.rem_euclid(100), 2, out),
-        ('y' | 'u', _) => number(moment.year, count, out),
+        ('y' | 'u', 2) => number(time.year.rem_euclid(100), 2, out),
+        ('y' | 'u', _) => number(time.year, count, out),
         ('M' | 'L', 3) => out.push_str(&month[..3]),
         ('M' | 'L', 4..) => out.push_str(month),
-        ('M' | 'L', _) => number(i64::from(moment.month), count, out),
-        ('d', _) => number(i64::from(moment.day), count, out),
-        ('D', _) => number(moment.day_of_year(), count, out),
-        ('H', _) => number(moment.hour, count, out),
-        ('h', _) => number(moment.hour_of_twelve(), count, out),
-        ('K', _) => number(moment.hour % 12, count, out),
-        ('k', _) => number((moment.hour + 23) % 24 + 1, count, out),
-        ('m', _) => number(moment.minute, count, out),
-        ('s', _) => number(moment.second, count, out),
-        ('S', _) => fraction(moment.micros, count, out),
-        ('a', _) => out.push_str(if moment.hour < 12 { "AM" } else { "PM" }),
+        ('M' | 'L', _) => number(i64::from(time.month), count, out),
+        ('d', _) => number(i64::from(time.day), count, out),
+        ('D', _) => number(time.day_of_year(), count, out),
+        ('H', _) => number(time.hour, count, out),
+        ('h', _) => number(time.hour_of_twelve(), count, out),
+        ('K', _) => number(time.hour % 12, count, out),
+        ('k', _) => number((time.hour + 23) % 24 + 1, count, out),
+        ('m', _) => number(time.minute, count, out),
+        ('s', _) => number(time.second, count, out),
+        ('S', _) => fraction(time.micros, count, out),
+        ('a', _) => out.push_str(if time.hour < 12 { "AM" } else { "PM" }),
         ('E', _) => {
-            let name = DAYS[moment.weekday()];
+            let name = DAYS[time.weekday()];
             out.push_str(if count < 4 { &name[..3] } else { name });
         }
-        ('Q', _) => number(i64::from(moment.month - 1) / 3 + 1, count, out),
+        ('Q', _) => number(i64::from(time.month - 1) / 3 + 1, count, out),
         ('X', _) => out.push('Z'),
         _ => out.push_str("+0000"),
     }
@@ -288,7 +288,7 @@ mod tests {
 
     fn format(pattern: &str, micros: i64) -> String {
         let mut out = String::new();
-        DatePattern::compile(pattern).expect("a pattern").format(micros, &mut out);
+        JavaPattern::compile(pattern).expect("a pattern").format(micros, &mut out);
         out
     }
 
@@ -308,13 +308,13 @@ mod tests {
             assert_eq!(format(pattern, MOMENT), expected, "{pattern}");
         }
         assert_eq!(format("yyyy-MM-dd HH:mm:ss", -1), "1969-12-31 23:59:59");
-        assert!(DatePattern::compile("yyyy-MM-ddTHH").is_err(), "T stands in quotes");
+        assert!(JavaPattern::compile("yyyy-MM-ddTHH").is_err(), "T stands in quotes");
     }
 
     #[test]
     fn texts_are_parsed_strictly() {
         let parse = |pattern: &str, text: &str| {
-            DatePattern::compile(pattern).expect("a pattern").parse(text)
+            JavaPattern::compile(pattern).expect("a pattern").parse(text)
         };
         let second = 1_707_498_303_000_000;
         for (pattern, text, expected) in [

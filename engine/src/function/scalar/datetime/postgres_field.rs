@@ -3,8 +3,8 @@
 use std::fmt::Write;
 
 use super::calendar::{
-    DAYS, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND, MONTHS, Moment,
-    number,
+    DAYS, DateTimeParts, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND,
+    MONTHS, number,
 };
 
 /// A keyword with what stands before and after it.
@@ -101,42 +101,42 @@ impl Part {
     }
 
     /// Returns the number that it is, and with how many digits that is written at least.
-    fn number(self, moment: &Moment) -> Option<(i64, usize)> {
-        let second_of_day = moment.hour * 3600 + moment.minute * 60 + moment.second;
+    fn number(self, time: &DateTimeParts) -> Option<(i64, usize)> {
+        let second_of_day = time.hour * 3600 + time.minute * 60 + time.second;
         Some(match self {
-            Self::Year(digits) => of_year(written_year(moment.year), digits),
-            Self::IsoYear(digits) => of_year(written_year(moment.iso_week().0), digits),
-            Self::Century if moment.year > 0 => ((moment.year - 1) / 100 + 1, 2),
-            Self::Century => ((moment.year - 100) / 100, 2),
-            Self::Quarter => (i64::from(moment.month - 1) / 3 + 1, 1),
-            Self::Month => (i64::from(moment.month), 2),
-            Self::WeekOfMonth => (i64::from(moment.day - 1) / 7 + 1, 1),
-            Self::Week => ((moment.day_of_year() - 1) / 7 + 1, 2),
-            Self::IsoWeek => (moment.iso_week().1, 2),
-            Self::Day => (i64::from(moment.day), 2),
-            Self::DayOfYear => (moment.day_of_year(), 3),
-            Self::IsoDayOfYear => ((moment.iso_week().1 - 1) * 7 + moment.weekday() as i64 + 1, 3),
+            Self::Year(digits) => of_year(written_year(time.year), digits),
+            Self::IsoYear(digits) => of_year(written_year(time.iso_week().0), digits),
+            Self::Century if time.year > 0 => ((time.year - 1) / 100 + 1, 2),
+            Self::Century => ((time.year - 100) / 100, 2),
+            Self::Quarter => (i64::from(time.month - 1) / 3 + 1, 1),
+            Self::Month => (i64::from(time.month), 2),
+            Self::WeekOfMonth => (i64::from(time.day - 1) / 7 + 1, 1),
+            Self::Week => ((time.day_of_year() - 1) / 7 + 1, 2),
+            Self::IsoWeek => (time.iso_week().1, 2),
+            Self::Day => (i64::from(time.day), 2),
+            Self::DayOfYear => (time.day_of_year(), 3),
+            Self::IsoDayOfYear => ((time.iso_week().1 - 1) * 7 + time.weekday() as i64 + 1, 3),
             // From Sunday.
-            Self::DayOfWeek => ((moment.weekday() as i64 + 1) % 7 + 1, 1),
-            Self::IsoDayOfWeek => (moment.weekday() as i64 + 1, 1),
-            Self::JulianDay => (moment.days + JULIAN_1970, 1),
-            Self::Hour12 => (moment.hour_of_twelve(), 2),
-            Self::Hour24 => (moment.hour, 2),
-            Self::Minute => (moment.minute, 2),
-            Self::Second => (moment.second, 2),
+            Self::DayOfWeek => ((time.weekday() as i64 + 1) % 7 + 1, 1),
+            Self::IsoDayOfWeek => (time.weekday() as i64 + 1, 1),
+            Self::JulianDay => (time.days + JULIAN_1970, 1),
+            Self::Hour12 => (time.hour_of_twelve(), 2),
+            Self::Hour24 => (time.hour, 2),
+            Self::Minute => (time.minute, 2),
+            Self::Second => (time.second, 2),
             Self::SecondOfDay => (second_of_day, 1),
             Self::Fraction(digits) => {
-                (moment.micros / 10_i64.pow(u32::from(6 - digits)), usize::from(digits))
+                (time.micros / 10_i64.pow(u32::from(6 - digits)), usize::from(digits))
             }
             _ => return None,
         })
     }
 
     /// Returns the word that it is, and to what width that is filled up.
-    fn word(self, moment: &Moment) -> (&'static str, usize) {
-        let afternoon = moment.hour >= 12;
-        let month = moment.month as usize - 1;
-        let (month_name, day_name) = (MONTHS[month], DAYS[moment.weekday()]);
+    fn word(self, time: &DateTimeParts) -> (&'static str, usize) {
+        let afternoon = time.hour >= 12;
+        let month = time.month as usize - 1;
+        let (month_name, day_name) = (MONTHS[month], DAYS[time.weekday()]);
         match self {
             Self::MonthName => (month_name, NAME_WIDTH),
             Self::MonthShort => (&month_name[..3], 0),
@@ -145,8 +145,8 @@ impl Part {
             Self::Roman => (ROMAN[month], 4),
             Self::HalfOfDay => (if afternoon { "PM" } else { "AM" }, 0),
             Self::HalfOfDayDots => (if afternoon { "P.M." } else { "A.M." }, 0),
-            Self::Era => (if moment.year > 0 { "AD" } else { "BC" }, 0),
-            Self::EraDots => (if moment.year > 0 { "A.D." } else { "B.C." }, 0),
+            Self::Era => (if time.year > 0 { "AD" } else { "BC" }, 0),
+            Self::EraDots => (if time.year > 0 { "A.D." } else { "B.C." }, 0),
             Self::Zone => ("UTC", 0),
             Self::Offset => ("+00", 0),
             Self::OffsetMinutes => ("00", 0),
@@ -167,19 +167,19 @@ fn of_year(year: i64, digits: u8) -> (i64, usize) {
 
 impl Field {
     /// Appends what it is of a moment.
-    pub(crate) fn format(&self, moment: &Moment, out: &mut String) {
+    pub(crate) fn format(&self, time: &DateTimeParts, out: &mut String) {
         let start = out.len();
         if self.part == Part::YearComma {
-            let year = written_year(moment.year);
+            let year = written_year(time.year);
             // Writing to a String does not fail.
             let _ = write!(out, "{},{:03}", year / 1000, year % 1000);
-        } else if let Some((value, digits)) = self.part.number(moment) {
+        } else if let Some((value, digits)) = self.part.number(time) {
             // A sign takes no digit's place, and those of a second are not left out.
             let digits = digits + usize::from(value < 0);
             let is_filled = self.fill || matches!(self.part, Part::Fraction(_));
             number(value, if is_filled { digits } else { 1 }, out);
         } else {
-            let (word, width) = self.part.word(moment);
+            let (word, width) = self.part.word(time);
             self.write(word, if self.fill { width } else { 0 }, out);
             return;
         }

@@ -6,14 +6,14 @@ use std::rc::Rc;
 use datafusion::common::exec_err;
 use datafusion::error::Result;
 
-use super::calendar::{MICROS_PER_DAY, Moment};
+use super::calendar::{DateTimeParts, MICROS_PER_DAY};
 use super::formatting::Pattern;
 use super::postgres_field::{Case, Field, Part};
-use crate::function::pattern_cache::Lately;
+use crate::function::pattern_cache::PatternCache;
 
 /// A compiled pattern.
 #[derive(Debug)]
-pub(crate) struct CharPattern {
+pub(crate) struct PostgresPattern {
     items: Vec<Item>,
 }
 
@@ -84,10 +84,10 @@ const KEYWORDS: &[(&str, Part)] = &[
 ];
 
 thread_local! {
-    static COMPILED: RefCell<Lately<CharPattern>> = const { RefCell::new(Lately::new()) };
+    static COMPILED: RefCell<PatternCache<PostgresPattern>> = const { RefCell::new(PatternCache::new()) };
 }
 
-impl CharPattern {
+impl PostgresPattern {
     /// Returns a pattern, compiled once per thread while it is in use.
     ///
     /// # Errors
@@ -135,7 +135,7 @@ impl CharPattern {
     }
 }
 
-impl Pattern for CharPattern {
+impl Pattern for PostgresPattern {
     fn resolution_micros(&self) -> i64 {
         let spans = self.items.iter().filter_map(|item| match item {
             Item::Field(field) if field.part == Part::Exact => None,
@@ -146,11 +146,11 @@ impl Pattern for CharPattern {
     }
 
     fn format(&self, micros: i64, out: &mut String) {
-        let moment = Moment::new(micros);
+        let time = DateTimeParts::new(micros);
         for item in &self.items {
             match item {
                 Item::Literal(text) => out.push_str(text),
-                Item::Field(field) => field.format(&moment, out),
+                Item::Field(field) => field.format(&time, out),
             }
         }
     }
@@ -226,7 +226,7 @@ mod tests {
     #[track_caller]
     fn check(pattern: &str, micros: i64, expected: &str) {
         let mut out = String::new();
-        CharPattern::compile(pattern).expect("a pattern").format(micros, &mut out);
+        PostgresPattern::compile(pattern).expect("a pattern").format(micros, &mut out);
         assert_eq!(out, expected, "{pattern}");
     }
 
@@ -252,7 +252,7 @@ mod tests {
             ("Müller", "unsupported"),
         ] {
             if expected == "unsupported" {
-                assert!(CharPattern::compile(pattern).is_err(), "{pattern}");
+                assert!(PostgresPattern::compile(pattern).is_err(), "{pattern}");
             } else {
                 check(pattern, MOMENT, expected);
             }
@@ -274,7 +274,8 @@ mod tests {
 
     #[test]
     fn letters_without_a_meaning_are_refused_and_named() {
-        let error = |pattern| CharPattern::compile(pattern).expect_err("is refused").to_string();
+        let error =
+            |pattern| PostgresPattern::compile(pattern).expect_err("is refused").to_string();
         assert!(error("YYYY-MM-DDTHH24:MI").contains("does not know 'H'"), "DDTH takes an H");
         assert!(error("YYYY-MM-DD xHH24").contains("'xHH' in 'YYYY-MM-DD xHH24'"));
     }
@@ -284,7 +285,7 @@ mod tests {
         for (pattern, expected) in
             [("YYYY", MICROS_PER_DAY), ("HH24:MI", 60_000_000), ("MS", 1), ("TZ", i64::MAX)]
         {
-            let pattern = CharPattern::compile(pattern).expect("a pattern");
+            let pattern = PostgresPattern::compile(pattern).expect("a pattern");
             assert_eq!(pattern.resolution_micros(), expected);
         }
     }

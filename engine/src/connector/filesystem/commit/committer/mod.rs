@@ -9,11 +9,11 @@ use object_store::ObjectStoreExt;
 use object_store::path::Path;
 
 use super::log::{CommitLog, LogEnd, Since, folders, pack};
-use super::record::{Author, Change, Commit, TableFile, Times};
-use crate::connector::filesystem::location::{Place, is_hidden};
+use super::record::{Author, Change, Commit, CommitTimes, TableFile};
 use crate::connector::filesystem::partition::commit::PartitionCommit;
 use crate::connector::filesystem::sink::name_limits::check_length;
-use crate::connector::filesystem::sink::writer::{Ready, STAGING, Staged, join};
+use crate::connector::filesystem::sink::writer::{Prepared, STAGING, Staged, join};
+use crate::connector::filesystem::table_root::{TableRoot, is_hidden};
 use crate::connector::{CommitId, Committable};
 use crate::format::Format;
 use crate::time::{TimestampMs, Watermark};
@@ -24,7 +24,7 @@ const MOVES_AT_ONCE: usize = 8;
 
 /// Commits for one sink of a job.
 pub(crate) struct Committer<'a> {
-    pub(crate) place: &'a Place,
+    pub(crate) root: &'a TableRoot,
     pub(crate) sink: OperatorId,
     pub(crate) format: Format,
     /// What marks partitions, and when.
@@ -35,7 +35,7 @@ pub(crate) struct Committer<'a> {
 
 /// What a sink knows of its table from one commit to the next: it reads all commits once.
 #[derive(Debug)]
-pub(crate) struct Known {
+pub(crate) struct CommitterState {
     generation: Generation,
     end: LogEnd,
     partitions: Partitions,
@@ -56,15 +56,15 @@ impl Committer<'_> {
     /// Appends the files of one checkpoint. `known` is what the commit before returned.
     pub(crate) async fn commit(
         &self,
-        known: Option<Known>,
+        known: Option<CommitterState>,
         id: &CommitId,
-        made_ready: &[Committable],
-    ) -> Result<Known> {
-        let (staged, time) = self.made_ready(id, made_ready)?;
+        prepared: &[Committable],
+    ) -> Result<CommitterState> {
+        let (staged, time) = self.prepared(id, prepared)?;
         let author = Author::new(id, self.sink);
         let mut known = match known {
             Some(known)
-                if known.generation == id.generation && known.end.is_there(self.place).await? =>
+                if known.generation == id.generation && known.end.is_there(self.root).await? =>
             {
                 known
             }
@@ -76,11 +76,11 @@ impl Committer<'_> {
         let mut published = None;
         if !known.end.contains(&author) && (id.last || !staged.is_empty()) {
             if known.end.is_empty() {
-                known.end.publish(self.place, &self.first().await?).await?;
+                known.end.publish(self.root, &self.first().await?).await?;
             }
             if !staged.is_empty() {
                 let commit = self.put_in_place(author, Change::Append, staged, time).await?;
-                published = known.end.publish(self.place, &commit).await?;
+                published = known.end.publish(self.root, &commit).await?;
             }
         }
         self.mark(&mut known.partitions, &added, time).await?;
@@ -97,8 +97,8 @@ impl Committer<'_> {
     }
 
     /// Finds out what there is before the first commit of a run.
-    async fn look(&self, id: &CommitId) -> Result<Known> {
-        let log = CommitLog::list(self.place, Since::Beginning).await?;
+    async fn look(&self, id: &CommitId) -> Result<CommitterState> {
+        let log = CommitLog::list(self.root, Since::Beginning).await?;
         let mut known = Partitions::default();
         if let Some(partitions) = self.partitions.filter(|partitions| partitions.follows_time()) {
             let (begun, reached_ms) = log.folders_until(id, self.sink);
@@ -111,30 +111,30 @@ impl Committer<'_> {
             }
         }
         let (generation, end) = (id.generation, log.end().clone());
-        Ok(Known { generation, end, partitions: known, attempt: None })
+        Ok(CommitterState { generation, end, partitions: known, attempt: None })
     }
 
     /// Packs commits where one was published that completes a pack. The commit stands whatever comes
     /// of that: the next pack has what this one lacks.
     async fn pack(&self, published: Option<u64>) {
         let Some(number) = published else { return };
-        if let Err(error) = pack(self.place, number).await {
-            tracing::warn!(table = self.place.url(), %error, "commits are not packed for now");
+        if let Err(error) = pack(self.root, number).await {
+            tracing::warn!(table = self.root.url(), %error, "commits are not packed for now");
         }
     }
 
     /// Returns the files of one checkpoint, and how far time was then, by which partitions are
     /// marked: all of them when the job ends, none where no writer knows a time.
-    fn made_ready(
+    fn prepared(
         &self,
         id: &CommitId,
-        made_ready: &[Committable],
+        prepared: &[Committable],
     ) -> Result<(Vec<Staged>, Option<TimestampMs>)> {
         let (mut staged, mut times) = (Vec::new(), Vec::new());
-        for ready in made_ready {
-            match Ready::parse(ready)? {
-                Ready::File(file) => staged.push(file),
-                Ready::Time(time) => times.push(time),
+        for ready in prepared {
+            match Prepared::parse(ready)? {
+                Prepared::File(file) => staged.push(file),
+                Prepared::Time(time) => times.push(time),
             }
         }
         let by_clock = self.partitions.is_some_and(PartitionCommit::follows_clock);
@@ -149,9 +149,9 @@ impl Committer<'_> {
     /// Takes back what the job published after a checkpoint that it goes back to.
     pub(crate) async fn roll_back(&self, id: &CommitId) -> Result<()> {
         let author = Author::new(id, self.sink);
-        let mut log = CommitLog::list(self.place, Since::Beginning).await?;
+        let mut log = CommitLog::list(self.root, Since::Beginning).await?;
         self.begin(&mut log).await?;
-        let published = log.publish(self.place, Commit::roll_back(author.clone())).await?;
+        let published = log.publish(self.root, Commit::roll_back(author.clone())).await?;
         self.delete(log.undone_by(&author)).await?;
         self.pack(published).await;
         Ok(())
@@ -159,14 +159,14 @@ impl Committer<'_> {
 
     async fn begin(&self, log: &mut CommitLog) -> Result<()> {
         if log.is_empty() {
-            log.publish(self.place, self.first().await?).await?;
+            log.publish(self.root, self.first().await?).await?;
         }
         Ok(())
     }
 
     /// Makes the first commit, which takes over the files that are in the directory before it.
     async fn first(&self) -> Result<Commit> {
-        let all = self.place.list(&self.place.path).await?;
+        let all = self.root.list(&self.root.path).await?;
         let files = all.into_iter().filter(|(name, _)| !is_hidden(name));
         let files = files.map(|(name, meta)| TableFile { name, rows: None, bytes: meta.size });
         Ok(Commit::new(None, Change::Append, files.collect()))
@@ -186,7 +186,7 @@ impl Committer<'_> {
         let files = staged.into_iter().map(|staged| staged.file).collect();
         let follows_time = self.partitions.is_some_and(PartitionCommit::follows_time);
         let reached_ms = time.unwrap_or(TimestampMs::MIN);
-        let times = follows_time.then_some(Times { published_ms: self.now_ms, reached_ms });
+        let times = follows_time.then_some(CommitTimes { published_ms: self.now_ms, reached_ms });
         Ok(Commit { times, ..Commit::new(Some(author), change, files) })
     }
 
@@ -201,7 +201,7 @@ impl Committer<'_> {
         let Some(partitions) = self.partitions else { return Ok(()) };
         if !partitions.follows_time() {
             for folder in added {
-                self.put_mark(&join(&self.place.path, &mark_in(folder, partitions))?).await?;
+                self.put_mark(&join(&self.root.path, &mark_in(folder, partitions))?).await?;
             }
             return Ok(());
         }
@@ -216,8 +216,8 @@ impl Committer<'_> {
             if time <= deadline {
                 continue;
             }
-            let path = join(&self.place.path, &mark_in(&folder, partitions))?;
-            if added.contains(&folder) || self.place.head(&path).await?.is_none() {
+            let path = join(&self.root.path, &mark_in(&folder, partitions))?;
+            if added.contains(&folder) || self.root.head(&path).await?.is_none() {
                 self.put_mark(&path).await?;
             }
             known.open.remove(&folder);
@@ -226,27 +226,27 @@ impl Committer<'_> {
     }
 
     async fn put_mark(&self, path: &Path) -> Result<()> {
-        let put = self.place.store.put(path, "".into()).await;
+        let put = self.root.store.put(path, "".into()).await;
         put.map(drop)
-            .map_err(|error| Error::storage(format!("write '{}'", self.place.display(path)), error))
+            .map_err(|error| Error::storage(format!("write '{}'", self.root.display(path)), error))
     }
 
     /// Moves a staged file to its place, unless an earlier attempt has done so.
     async fn move_staged(&self, staged: &Staged) -> Result<()> {
-        let from = join(&self.place.path, &staged.name)?;
-        let to = join(&self.place.path, &staged.file.name)?;
-        let error = match self.place.store.rename(&from, &to).await {
+        let from = join(&self.root.path, &staged.name)?;
+        let to = join(&self.root.path, &staged.file.name)?;
+        let error = match self.root.store.rename(&from, &to).await {
             Ok(()) => return Ok(()),
             Err(error) => error,
         };
         if matches!(error, object_store::Error::NotFound { .. })
-            && self.place.head(&to).await?.is_some()
+            && self.root.head(&to).await?.is_some()
         {
             return Ok(());
         }
         // Checkpoints of earlier releases may have such a name. Trying again would not help.
-        check_length(self.place, &staged.file.name)?;
-        let (from, to) = (self.place.display(&from), self.place.display(&to));
+        check_length(self.root, &staged.file.name)?;
+        let (from, to) = (self.root.display(&from), self.root.display(&to));
         Err(Error::storage(format!("move '{from}' to '{to}'"), error))
     }
 
@@ -261,7 +261,7 @@ impl Committer<'_> {
     /// Returns the names of the files that attempts of the job before this one have staged.
     async fn staged_before(&self, id: &CommitId, attempt: AttemptNumber) -> Result<Vec<String>> {
         let staging = format!("{STAGING}/{}", self.sink);
-        let mut names = self.place.list(&join(&self.place.path, &staging)?).await?;
+        let mut names = self.root.list(&join(&self.root.path, &staging)?).await?;
         let is_older = |name: &str| self.attempt_of(name, id).is_some_and(|other| other < attempt);
         names.retain(|name, _| is_older(name));
         Ok(names.into_keys().collect())
@@ -274,8 +274,8 @@ impl Committer<'_> {
     }
 
     async fn delete(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Result<()> {
-        let paths = names.into_iter().map(|name| join(&self.place.path, name.as_ref()));
-        self.place.delete(paths.collect::<Result<_>>()?).await
+        let paths = names.into_iter().map(|name| join(&self.root.path, name.as_ref()));
+        self.root.delete(paths.collect::<Result<_>>()?).await
     }
 }
 

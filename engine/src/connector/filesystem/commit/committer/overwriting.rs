@@ -31,13 +31,13 @@ const VERSION: u64 = 1;
 impl Committer<'_> {
     /// Returns the names of the table's files, after checking that they may be overwritten.
     pub(crate) async fn snapshot(&self, overwrite: &Overwrite) -> Result<Vec<String>> {
-        let mut log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+        let mut log = CommitLog::list(self.root, Since::LastOverwrite).await?;
         let mut uncommitted = None;
         if log.is_empty() {
-            uncommitted = replaceable_files(self.place, self.format).await?;
+            uncommitted = replaceable_files(self.root, self.format).await?;
             if uncommitted.is_none() {
                 // Another job has just made the first commit.
-                log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+                log = CommitLog::list(self.root, Since::LastOverwrite).await?;
             }
         }
         let files =
@@ -67,23 +67,23 @@ impl Committer<'_> {
         &self,
         overwrite: &Overwrite,
         id: &CommitId,
-        made_ready: &[Committable],
+        prepared: &[Committable],
     ) -> Result<Option<String>> {
-        let (mut staged, _) = self.made_ready(id, made_ready)?;
+        let (mut staged, _) = self.prepared(id, prepared)?;
         self.hold(id, &staged).await?;
         if !id.last {
             return Ok(None);
         }
         staged.extend(self.held(id).await?);
-        let mut log = CommitLog::list(self.place, Since::LastOverwrite).await?;
+        let mut log = CommitLog::list(self.root, Since::LastOverwrite).await?;
         if !self.is_unpublished(id, &staged).await? {
-            log = CommitLog::list(self.place, Since::Beginning).await?;
+            log = CommitLog::list(self.root, Since::Beginning).await?;
         }
         let (published, warning) = self.replace(overwrite, &mut log, id, &staged).await?;
         let author = Author::new(id, self.sink);
         if let Some(partitions) = self.partitions {
             for folder in log.folders_of(&author) {
-                self.put_mark(&join(&self.place.path, &mark_in(folder, partitions))?).await?;
+                self.put_mark(&join(&self.root.path, &mark_in(folder, partitions))?).await?;
             }
         }
         self.delete_replaced(log.replaced_by(&author)).await?;
@@ -105,7 +105,7 @@ impl Committer<'_> {
         let started = id.ancestors.first().map_or(id.generation, |(generation, _)| *generation);
         let base = self.base(&id.job, started).await?;
         if log.is_empty() {
-            replaceable_files(self.place, self.format).await?;
+            replaceable_files(self.root, self.format).await?;
             self.begin(log).await?;
         }
         let new_files = || staged.iter().map(|staged| staged.file.name.as_str());
@@ -133,7 +133,7 @@ impl Committer<'_> {
                 let (removes, position) = (replacement.removes, replacement.position);
                 commit = Commit { change: Change::Replace, removes, position, ..commit };
             }
-            if let Some(number) = log.try_publish(self.place, commit).await? {
+            if let Some(number) = log.try_publish(self.root, commit).await? {
                 return Ok((Some(number), warning));
             }
         }
@@ -145,7 +145,7 @@ impl Committer<'_> {
         for entry in replaced {
             if entry.is_adopted { adopted.push(entry.name) } else { names.push(entry.name) }
         }
-        names.extend(deletable(self.place, self.format, adopted).await?);
+        names.extend(deletable(self.root, self.format, adopted).await?);
         self.delete(names).await
     }
 
@@ -157,7 +157,7 @@ impl Committer<'_> {
         let records = self.records(&id.job).await?;
         let mut makers = records.keys().filter_map(|name| maker_of_record(name));
         Ok(makers.all(|(generation, _)| generation <= id.generation)
-            && self.place.head(&join(&self.place.path, &first.name)?).await?.is_some())
+            && self.root.head(&join(&self.root.path, &first.name)?).await?.is_some())
     }
 
     /// Deletes the records of a job's generations up to that of a commit.
@@ -170,11 +170,11 @@ impl Committer<'_> {
     }
 
     fn folder(&self, job: &JobId) -> Result<Path> {
-        join(&self.place.path, &format!("{FOLDER}/_held/{}/{job}", self.sink))
+        join(&self.root.path, &format!("{FOLDER}/_held/{}/{job}", self.sink))
     }
 
     async fn records(&self, job: &JobId) -> Result<BTreeMap<String, ObjectMeta>> {
-        self.place.list(&self.folder(job)?).await
+        self.root.list(&self.folder(job)?).await
     }
 
     fn base_path(&self, job: &JobId, generation: Generation) -> Result<Path> {
@@ -218,9 +218,9 @@ impl Committer<'_> {
     }
 
     async fn put_record(&self, path: &Path, record: &Value) -> Result<()> {
-        let put = self.place.store.put(path, record.to_string().into()).await;
+        let put = self.root.store.put(path, record.to_string().into()).await;
         put.map(drop)
-            .map_err(|error| Error::storage(format!("write '{}'", self.place.display(path)), error))
+            .map_err(|error| Error::storage(format!("write '{}'", self.root.display(path)), error))
     }
 
     async fn read_record<T>(
@@ -228,14 +228,14 @@ impl Committer<'_> {
         path: &Path,
         parse: impl FnOnce(&Value) -> Option<T>,
     ) -> Result<Option<T>> {
-        let Some(bytes) = self.place.get(path).await? else { return Ok(None) };
+        let Some(bytes) = self.root.get(path).await? else { return Ok(None) };
         let record: Value = serde_json::from_slice(&bytes).map_err(|_| self.malformed(path))?;
-        check_version(&record, VERSION, &format!("'{}'", self.place.display(path)))?;
+        check_version(&record, VERSION, &format!("'{}'", self.root.display(path)))?;
         parse(&record).map(Some).ok_or_else(|| self.malformed(path))
     }
 
     fn malformed(&self, path: &Path) -> Error {
-        let record = self.place.display(path);
+        let record = self.root.display(path);
         Error::Invalid(format!("the overwrite's record '{record}' is missing or malformed"))
     }
 }

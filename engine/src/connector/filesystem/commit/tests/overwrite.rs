@@ -6,7 +6,7 @@ use std::sync::Arc;
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 
-use crate::connector::filesystem::location::Place;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::filesystem::testing::{Table, after, id, last};
 use crate::connector::filesystem::{FilesystemSink, OverwriteClause, TargetRead};
 use crate::connector::{Committable, ConnectorContext, Sink};
@@ -80,8 +80,8 @@ async fn rows_appended_after_the_read_stay_and_come_after_the_new_rows() {
         job.finish(&["10"]).await.unwrap();
         writer.commit(&id("w", 1, 1, false), &staged_before).await.unwrap();
         assert_eq!(table.rows().await, ["10", "2", "3"]);
-        let place = Place::resolve("file:///t", &table.context().storage).unwrap();
-        let files = place.files().await.unwrap();
+        let root = TableRoot::resolve("file:///t", &table.context().storage).unwrap();
+        let files = root.files().await.unwrap();
         let jobs = files.iter().map(|file| file.location.as_ref().split('-').nth(1).unwrap());
         assert_eq!(jobs.collect::<Vec<_>>(), ["z", "later", "w"]);
         assert_eq!(data_files(&table).len(), 3);
@@ -295,7 +295,7 @@ async fn a_table_of_the_first_release_at_the_root_is_read_without_system_data() 
     }
     let storage = Storage::new([("sdfs".to_owned(), store as _)]);
     for url in ["sdfs:///", "sdfs:///**", "sdfs:///*/*", "sdfs:///jobs"] {
-        let files = Place::resolve(url, &storage).unwrap().files().await.unwrap();
+        let files = TableRoot::resolve(url, &storage).unwrap().files().await.unwrap();
         let names: Vec<&str> = files.iter().map(|file| file.location.as_ref()).collect();
         assert_eq!(names, ["jobs/ads.csv"], "{url}");
     }

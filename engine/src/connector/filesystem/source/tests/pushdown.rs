@@ -80,7 +80,7 @@ async fn read_with_restores(source: &FilesystemSource) -> Vec<String> {
     rows
 }
 
-fn condition() -> impl Strategy<Value = Expr> {
+fn predicate() -> impl Strategy<Value = Expr> {
     let time = |ms| lit(ScalarValue::TimestampMillisecond(Some(ms), None));
     let number = (0..3_usize, -5..25_i32).prop_map(|(op, n)| match op {
         0 => col("n").eq(lit(n)),
@@ -113,7 +113,7 @@ proptest! {
         sorted in any::<bool>(),
         group in 1..80_usize,
         page in 1..20_usize,
-        condition in condition(),
+        predicate in predicate(),
     ) {
         let mut rows = rows;
         if sorted {
@@ -131,18 +131,18 @@ proptest! {
                     let declared = DFSchema::try_from(batch.schema()).unwrap();
                     let (properties, planning) =
                         (ExecutionProps::new(), PhysicalPlanningContext::default());
-                    let condition =
-                        create_physical_expr(&condition, &declared, &properties, &planning);
-                    let met = condition.unwrap().evaluate(&batch).unwrap();
+                    let predicate =
+                        create_physical_expr(&predicate, &declared, &properties, &planning);
+                    let met = predicate.unwrap().evaluate(&batch).unwrap();
                     let met = met.into_array(batch.num_rows()).unwrap();
                     let batch = filter_record_batch(&batch, met.as_boolean()).unwrap();
                     expected.extend(rows_as_text(&batch));
                 }
             }
-            let chosen = source(&files, COLUMNS, COLUMNS, &condition);
+            let chosen = source(&files, COLUMNS, COLUMNS, &predicate);
             prop_assert_eq!(&read(&chosen).await.unwrap(), &expected);
             prop_assert_eq!(&read_with_restores(&chosen).await, &expected);
-            let texts = source(&files, COLUMNS, "s STRING", &condition);
+            let texts = source(&files, COLUMNS, "s STRING", &predicate);
             let expected = expected.iter().map(|row| row.split('|').nth(1).unwrap().to_owned());
             prop_assert_eq!(read(&texts).await.unwrap(), expected.collect::<Vec<_>>());
             Ok(())
@@ -154,8 +154,8 @@ proptest! {
 async fn large_files_go_on_where_they_were() {
     let rows: Vec<Row> = (0..100_000).map(|n| (Some(n), None, Some(n))).collect();
     let files = Files::new(&[("t/x.parquet", &file(&batch(&rows), 40_000, 1000))]);
-    let condition = col("n").gt(lit(12_345)).and(col("n").not_eq(lit(60_000)));
-    let chosen = source(&files, COLUMNS, "n INT", &condition);
+    let predicate = col("n").gt(lit(12_345)).and(col("n").not_eq(lit(60_000)));
+    let chosen = source(&files, COLUMNS, "n INT", &predicate);
     let expected: Vec<_> = (12_346..100_000).filter(|n| *n != 60_000).collect();
     let expected: Vec<_> = expected.iter().map(i32::to_string).collect();
     assert!(read(&chosen).await.unwrap() == expected);
@@ -171,17 +171,17 @@ async fn folders_tell_which_files_have_no_such_rows() {
         ("t/day=3/x.parquet", b"not looked into"),
     ]);
     let columns = "n INT, day INT";
-    let condition = col("day").lt(lit(3)).and(col("day").eq(lit(1)).or(col("n").eq(lit(2))));
-    let conditions = source(&files, columns, columns, &condition);
-    assert_eq!(read(&conditions).await.unwrap(), ["1|1", "2|1", "2|2"]);
+    let predicate = col("day").lt(lit(3)).and(col("day").eq(lit(1)).or(col("n").eq(lit(2))));
+    let predicates = source(&files, columns, columns, &predicate);
+    assert_eq!(read(&predicates).await.unwrap(), ["1|1", "2|1", "2|2"]);
 }
 
 #[tokio::test]
 async fn times_of_twelve_bytes_are_compared_in_full() {
     let files = Files::new(&[("t/x.parquet", &long_times(&[(0, 1), (0, 2), (1, 0)]))]);
     let time = |nanos| lit(ScalarValue::TimestampNanosecond(Some(nanos), None));
-    let condition = col("t").gt(time(1));
-    let later = source(&files, "t TIMESTAMP9", "t TIMESTAMP9", &condition);
+    let predicate = col("t").gt(time(1));
+    let later = source(&files, "t TIMESTAMP9", "t TIMESTAMP9", &predicate);
     let expected = ["1970-01-01T00:00:00.000000002", "1970-01-02T00:00:00"];
     assert_eq!(read(&later).await.unwrap(), expected);
     assert_eq!(read_with_restores(&later).await, expected);
@@ -196,14 +196,14 @@ fn what_compares_columns_of_parquet_files_with_constants_is_enforced() {
         partition_by: Vec::new(),
         primary_key: Vec::new(),
     };
-    let condition = col("n").eq(lit(1)).or(col("s").is_null());
-    let enforces = |options: &[(&str, &str)], condition: &Expr| {
-        crate::connector::filesystem::enforces(&table(options), condition)
+    let predicate = col("n").eq(lit(1)).or(col("s").is_null());
+    let enforces = |options: &[(&str, &str)], predicate: &Expr| {
+        crate::connector::filesystem::enforces(&table(options), predicate)
     };
-    assert!(enforces(PARQUET, &condition));
+    assert!(enforces(PARQUET, &predicate));
     assert!(!enforces(PARQUET, &(col("n") + lit(1)).eq(lit(1))), "a sum may fail");
     assert!(!enforces(PARQUET, &lit(true)));
-    assert!(!enforces(CSV, &condition));
+    assert!(!enforces(CSV, &predicate));
     let endless = [PARQUET, &[("source.monitor-interval", "1 s")]].concat();
-    assert!(!enforces(&endless, &condition), "what is left out shows how far time is");
+    assert!(!enforces(&endless, &predicate), "what is left out shows how far time is");
 }

@@ -4,11 +4,11 @@ use object_store::ObjectMeta;
 
 use super::missed::Rotations;
 use super::names::originals;
-use super::{CLOSED_AFTER, Log, LogWatch, Seen, sort_by_time, version_of};
+use super::{CLOSED_AFTER, Log, LogFollower, Probe, sort_by_time, version_of};
 use crate::Result;
 use crate::time::TimestampMs;
 
-impl LogWatch {
+impl LogFollower {
     /// Where a log no longer has what was read of it and a copy has, goes on in that. The log is a new file then.
     pub(super) async fn follow_copy(
         &self,
@@ -20,7 +20,7 @@ impl LogWatch {
         if self.is_intact(file, &log).await? {
             return Ok(());
         }
-        let mut copies = self.place.beside(&file.location).await?;
+        let mut copies = self.root.beside(&file.location).await?;
         copies.retain(|copy| originals(copy.location.as_ref()).any(|path| path == log.path));
         sort_by_time(&mut copies);
         for copy in copies.iter().rev() {
@@ -29,10 +29,10 @@ impl LogWatch {
                 None => false,
             };
             if !is_older
-                && matches!(self.look_into(copy, &log.position).await?, Seen::NoLine | Seen::Lines)
+                && matches!(self.probe(copy, &log.position).await?, Probe::NoLine | Probe::Lines)
             {
                 rotations.note(&log);
-                self.move_log(&self.place.identity_of(file), log, copy);
+                self.move_log(&self.root.identity_of(file), log, copy);
                 break;
             }
         }
@@ -49,10 +49,10 @@ impl LogWatch {
     }
 
     pub(super) fn log_of(&self, file: &ObjectMeta) -> Option<Log> {
-        self.lock().logs.get(&self.place.identity_of(file)).cloned()
+        self.lock().logs.get(&self.root.identity_of(file)).cloned()
     }
 
     pub(super) async fn is_intact(&self, file: &ObjectMeta, log: &Log) -> Result<bool> {
-        Ok(!matches!(self.look_into(file, &log.position).await?, Seen::Changed))
+        Ok(!matches!(self.probe(file, &log.position).await?, Probe::Changed))
     }
 }

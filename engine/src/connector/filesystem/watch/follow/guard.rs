@@ -4,10 +4,10 @@ use async_trait::async_trait;
 use object_store::path::Path;
 
 use crate::Result;
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::source::pieces::FilePieces;
 use crate::connector::filesystem::source::position::{LogId, Position};
 use crate::connector::filesystem::source::reader::EndedReader;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Pieces, Split, SplitReader};
 
 type Piece = (Split, Box<dyn SplitReader>);
@@ -16,7 +16,7 @@ type Piece = (Split, Box<dyn SplitReader>);
 /// of these lines. If it does not, the piece is dropped and the position stays, so that the next look
 /// finds the lines in the log's copy.
 pub(crate) struct GuardedPieces {
-    place: Place,
+    root: TableRoot,
     path: Path,
     /// The position with which the lines were found.
     found: Position,
@@ -31,27 +31,27 @@ pub(crate) struct GuardedPieces {
 
 impl GuardedPieces {
     pub(crate) fn new(
-        place: Place,
+        root: TableRoot,
         path: Path,
         found: Position,
         pieces: Result<FilePieces>,
     ) -> Self {
         let position = found.print();
-        Self { place, path, found, pieces, unchecked: None, position, has_more: true }
+        Self { root, path, found, pieces, unchecked: None, position, has_more: true }
     }
 
     async fn is_truncated(&mut self) -> Result<bool> {
         let Some(LogId { identity, end: Some(end), .. }) = &self.found.log else {
             return Ok(false);
         };
-        let Some(mut file) = self.place.find(&self.path, identity).await? else { return Ok(false) };
+        let Some(mut file) = self.root.find(&self.path, identity).await? else { return Ok(false) };
         self.path = file.location.clone();
         let until = self.found.end();
         if file.size < until {
             return Ok(true);
         }
         let range = until.saturating_sub(end.bytes as u64)..until;
-        Ok(match self.place.read(&mut file, identity, range).await {
+        Ok(match self.root.read(&mut file, identity, range).await {
             Ok(text) => text.is_some_and(|text| !end.begins(&text)),
             // It may have been truncated just now. The next look reports an error that persists.
             Err(_) => true,

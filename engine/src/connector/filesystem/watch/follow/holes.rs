@@ -5,7 +5,7 @@
 
 use object_store::ObjectMeta;
 
-use super::LogWatch;
+use super::LogFollower;
 use crate::Result;
 
 /// The size of the first read: most logs have no hole.
@@ -13,7 +13,7 @@ const FIRST_BYTES: u64 = 64;
 /// The size of later reads.
 const BLOCK_BYTES: u64 = 1 << 20;
 
-impl LogWatch {
+impl LogFollower {
     /// Returns the offset of the first byte that is not NUL, or the file's size. Returns `None` if the
     /// file has gone or changed since it was listed.
     pub(super) async fn text_start(&self, file: &ObjectMeta) -> Result<Option<u64>> {

@@ -7,7 +7,7 @@ use object_store::path::Path;
 
 use super::missed::Rotations;
 use super::names::{directory_of, may_be_renamed};
-use super::{Log, LogWatch, Seen, version_of, wrong_share};
+use super::{Log, LogFollower, Probe, malformed_shard, version_of};
 use crate::Result;
 use crate::time::TimestampMs;
 
@@ -18,7 +18,7 @@ pub(super) type Located = BTreeMap<String, (ObjectMeta, bool)>;
 /// The directories that one look has listed, each with its files by their identities.
 type Listings = BTreeMap<String, BTreeMap<String, ObjectMeta>>;
 
-impl LogWatch {
+impl LogFollower {
     /// Finds the file of a log that the table's listing does not have.
     async fn find_unlisted(
         &self,
@@ -26,20 +26,20 @@ impl LogWatch {
         log: &Log,
         listings: &mut Listings,
     ) -> Result<Option<ObjectMeta>> {
-        let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
+        let path = Path::parse(&log.path).map_err(|_| malformed_shard(&log.path))?;
         let directory = directory_of(&log.path);
         if !listings.contains_key(directory) {
-            let file = self.place.head(&path).await?;
-            if file.as_ref().is_some_and(|file| self.place.identity_of(file) == identity) {
+            let file = self.root.head(&path).await?;
+            if file.as_ref().is_some_and(|file| self.root.identity_of(file) == identity) {
                 return Ok(file);
             }
-            let files = self.place.beside(&path).await?.into_iter();
-            let files = files.map(|file| (self.place.identity_of(&file), file));
+            let files = self.root.beside(&path).await?.into_iter();
+            let files = files.map(|file| (self.root.identity_of(&file), file));
             listings.insert(directory.to_owned(), files.collect());
         }
         let file = match listings[directory].get(identity).cloned() {
             // A listing may miss a file that is being renamed.
-            None => self.place.find(&path, identity).await?,
+            None => self.root.find(&path, identity).await?,
             found => found,
         };
         let Some(file) = file else { return Ok(None) };
@@ -66,7 +66,7 @@ impl LogWatch {
             self.follow_copy(file, &mut rotations).await?;
         }
         for file in listed.iter().filter(|file| !self.may_be_copy(file, now)) {
-            files.insert(self.place.identity_of(file), (file.clone(), true));
+            files.insert(self.root.identity_of(file), (file.clone(), true));
         }
         let names: BTreeSet<&str> = listed.iter().map(|file| file.location.as_ref()).collect();
         let (logs, mut gone) = (self.lock().logs.clone(), Vec::new());
@@ -78,7 +78,7 @@ impl LogWatch {
             }
             let is_current = log.path == log.sequence;
             let Some((file, _)) = files.get(&identity) else {
-                if is_current && !self.place.is_remote() {
+                if is_current && !self.root.is_remote() {
                     rotations.note(&log);
                 }
                 gone.push((identity, log));
@@ -88,7 +88,7 @@ impl LogWatch {
             let may_be_truncated =
                 is_current && log.position.byte == 0 && log.version != Some(version_of(file));
             let is_rotated = !log.is_at(file) && (is_current || names.contains(&*log.sequence));
-            if !self.place.is_remote() && (may_be_truncated || is_rotated) {
+            if !self.root.is_remote() && (may_be_truncated || is_rotated) {
                 rotations.note(&log);
             }
         }
@@ -103,8 +103,8 @@ impl LogWatch {
     /// Forgets a log whose file is gone, or resumes it in the file that has taken its place if that
     /// begins with what was read: some editors write a new file.
     async fn take_over(&self, identity: &str, log: Log, listed: &BTreeSet<&str>) -> Result<()> {
-        let path = Path::parse(&log.path).map_err(|_| wrong_share(&log.path))?;
-        let file = self.place.head(&path).await?;
+        let path = Path::parse(&log.path).map_err(|_| malformed_shard(&log.path))?;
+        let file = self.root.head(&path).await?;
         let is_known = file.as_ref().is_some_and(|file| self.log_of(file).is_some());
         // Each rotation replaces the oldest rotated file.
         let has_expired = log.path != log.sequence && (is_known || !listed.contains(&*log.path));
@@ -112,12 +112,11 @@ impl LogWatch {
             self.lock().logs.remove(identity);
             return Ok(());
         };
-        let seen =
-            if is_known { Seen::Changed } else { self.look_into(&file, &log.position).await? };
+        let seen = if is_known { Probe::Changed } else { self.probe(&file, &log.position).await? };
         match seen {
-            Seen::Changed => return Err(self.replaced(&file.location)),
-            Seen::Gone => {}
-            Seen::NoLine | Seen::Lines => self.move_log(identity, log, &file),
+            Probe::Changed => return Err(self.replaced(&file.location)),
+            Probe::Gone => {}
+            Probe::NoLine | Probe::Lines => self.move_log(identity, log, &file),
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use object_store::path::Path;
 
 use super::locate::Located;
 use super::names::{directory_of, is_rotation, sequence_of};
-use super::{Log, LogId, LogWatch, Position, Seen, version_of};
+use super::{Log, LogFollower, LogId, Position, Probe, version_of};
 use crate::Result;
 
 /// The sequences that may have been rotated, each with the time in microseconds up to which its files
@@ -28,7 +28,7 @@ impl Rotations {
     }
 }
 
-impl LogWatch {
+impl LogFollower {
     /// Follows the rotated files of these sequences that are newer than what was read, and adds them to
     /// `located`. Updates the names of the files there that have been rotated since they were listed.
     pub(super) async fn adopt_missed(
@@ -41,7 +41,7 @@ impl LogWatch {
         let mut sequences: BTreeMap<&String, Vec<ObjectMeta>> = BTreeMap::new();
         for path in directories.into_values() {
             let Ok(path) = Path::parse(path) else { continue };
-            for file in self.place.beside(&path).await? {
+            for file in self.root.beside(&path).await? {
                 let rotated = rotations.0.get_key_value(sequence_of(file.location.as_ref()));
                 if let Some((sequence, _)) = rotated {
                     sequences.entry(sequence).or_default().push(file);
@@ -50,7 +50,7 @@ impl LogWatch {
         }
         for (sequence, files) in sequences {
             for file in &files {
-                let identity = self.place.identity_of(file);
+                let identity = self.root.identity_of(file);
                 if let Some((listed, _)) = located.get_mut(&identity)
                     && listed.location != file.location
                 {
@@ -87,7 +87,7 @@ impl LogWatch {
         for other in sequence {
             if other.location != file.location
                 && self.log_of(other).is_some()
-                && matches!(self.look_into(other, &end).await?, Seen::NoLine | Seen::Lines)
+                && matches!(self.probe(other, &end).await?, Probe::NoLine | Probe::Lines)
             {
                 return Ok(true);
             }

@@ -25,12 +25,12 @@ use object_store::path::Path;
 
 pub(crate) use self::guard::GuardedPieces;
 use self::names::{generation, sequence_of};
-use super::monitor::{Pace, Share, sort_by_time, take_shares, version_of, wrong_share};
+use super::monitor::{Poller, Shard, malformed_shard, sort_by_time, take_shards, version_of};
 use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::source::position::{LogId, Position};
 use crate::connector::filesystem::source::tail::Tail;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Split, SplitState, Watch};
 use crate::format::Compression;
 use crate::hash::hash_bytes;
@@ -51,12 +51,12 @@ const CLOSED_AFTER: Duration = Duration::from_secs(5);
 /// otherwise.
 ///
 /// A log and its rotated files are a *sequence*. The splits of a sequence are found oldest first.
-pub(crate) struct LogWatch {
-    place: Place,
-    pace: Pace,
+pub(crate) struct LogFollower {
+    root: TableRoot,
+    poller: Poller,
     options: Options,
     /// The shares in all identities that it looks after.
-    shares: Vec<Share>,
+    shards: Vec<Shard>,
     state: Mutex<State>,
 }
 
@@ -86,7 +86,7 @@ struct Log {
 }
 
 /// What looking into a file shows.
-enum Seen {
+enum Probe {
     /// No line has been completed.
     NoLine,
     Lines,
@@ -114,23 +114,23 @@ impl Log {
     }
 }
 
-impl fmt::Debug for LogWatch {
+impl fmt::Debug for LogFollower {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LogWatch").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("LogFollower").field("place", &self.root).finish_non_exhaustive()
     }
 }
 
-impl LogWatch {
+impl LogFollower {
     /// Follows the files of those `splits` that stand for unknown ones, and takes them out.
     pub(crate) fn new(
-        place: Place,
-        pace: Pace,
+        root: TableRoot,
+        poller: Poller,
         options: Options,
         splits: &mut Vec<SplitState>,
     ) -> Result<Self> {
-        let (mut shares, mut logs) = (Vec::new(), BTreeMap::new());
-        for (share, position) in take_shares(splits) {
-            shares.push(share);
+        let (mut shards, mut logs) = (Vec::new(), BTreeMap::new());
+        for (shard, position) in take_shards(splits) {
+            shards.push(shard);
             if position.is_empty() {
                 continue;
             }
@@ -140,7 +140,7 @@ impl LogWatch {
             );
         }
         let state = Mutex::new(State { logs, ..State::default() });
-        Ok(Self { place, pace, options, shares, state })
+        Ok(Self { root, poller, options, shards, state })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -150,13 +150,13 @@ impl LogWatch {
 
     fn is_own(&self, identity: &str) -> bool {
         let hash = hash_bytes(identity.as_bytes());
-        self.shares.iter().any(|share| share.holds(hash))
+        self.shards.iter().any(|shard| shard.holds(hash))
     }
 
     /// Returns the state of a file that has not been read.
     fn unread(&self, file: &ObjectMeta) -> Log {
         let log =
-            Some(LogId { identity: self.place.identity_of(file), tail: None, start: 0, end: None });
+            Some(LogId { identity: self.root.identity_of(file), tail: None, start: 0, end: None });
         let rank = file.last_modified.timestamp_micros();
         Log::at(file.location.to_string(), Position { log, rank, ..Position::default() })
     }
@@ -184,14 +184,14 @@ impl LogWatch {
             log.knows_start = true;
         }
         // Before the lines are looked at, so that a truncation after that changes it.
-        let end = if self.place.is_remote() { None } else { self.end_of(file).await? };
-        if end.is_none() && !self.place.is_remote() {
+        let end = if self.root.is_remote() { None } else { self.end_of(file).await? };
+        if end.is_none() && !self.root.is_remote() {
             return Ok(None);
         }
-        let has_lines = match self.look_into(file, &log.position).await? {
-            Seen::Gone | Seen::Changed => return Ok(None),
-            Seen::NoLine => false,
-            Seen::Lines => true,
+        let has_lines = match self.probe(file, &log.position).await? {
+            Probe::Gone | Probe::Changed => return Ok(None),
+            Probe::NoLine => false,
+            Probe::Lines => true,
         };
         if let Some(now) = now.filter(|_| is_new && !has_lines) {
             // Rotated files that exist by now are older than the log, whenever it was created.
@@ -201,7 +201,7 @@ impl LogWatch {
         let found = Position { until: Some(file.size), log: id, ..log.position.clone() };
         log.version = version.filter(|_| !has_lines);
         (log.path, log.rotated) = (file.location.to_string(), None);
-        self.lock().logs.insert(self.place.identity_of(file), log);
+        self.lock().logs.insert(self.root.identity_of(file), log);
         Ok(has_lines.then_some(found))
     }
 
@@ -219,19 +219,19 @@ impl LogWatch {
 
     /// Returns where to resume a known file that has changed, or `None` if it has changed again.
     async fn resume(&self, file: &ObjectMeta, log: Log) -> Result<Option<Log>> {
-        match self.look_into(file, &log.position).await? {
-            Seen::Gone => return Ok(None),
-            Seen::NoLine | Seen::Lines => return Ok(Some(log)),
+        match self.probe(file, &log.position).await? {
+            Probe::Gone => return Ok(None),
+            Probe::NoLine | Probe::Lines => return Ok(Some(log)),
             // A new file has got the identity of a removed one.
-            Seen::Changed if !log.is_at(file) => return Ok(Some(self.unread(file))),
-            Seen::Changed => {}
+            Probe::Changed if !log.is_at(file) => return Ok(Some(self.unread(file))),
+            Probe::Changed => {}
         }
         let Some(start) = self.text_start(file).await? else { return Ok(None) };
         if file.size >= log.position.byte && start <= log.position.start() {
             return Err(self.replaced(&file.location));
         }
         if start != log.position.byte {
-            let file = self.place.display(&file.location);
+            let file = self.root.display(&file.location);
             tracing::warn!(file, "a file was truncated: any lines that were not read are gone");
         }
         Ok(Some(self.unread(file)))
@@ -239,42 +239,40 @@ impl LogWatch {
 
     /// Reads a part of a file. Returns `None` if it has gone or changed since it was listed.
     async fn read(&self, file: &mut ObjectMeta, range: Range<u64>) -> Result<Option<Bytes>> {
-        let (listed, identity) = (file.clone(), self.place.identity_of(file));
-        match self.place.read(file, &identity, range).await {
+        let (listed, identity) = (file.clone(), self.root.identity_of(file));
+        match self.root.read(file, &identity, range).await {
             // It may have been emptied just now.
-            Err(_) if self.place.head(&listed.location).await?.as_ref() != Some(&listed) => {
-                Ok(None)
-            }
+            Err(_) if self.root.head(&listed.location).await?.as_ref() != Some(&listed) => Ok(None),
             text => text,
         }
     }
 
     /// Looks whether a file is still what was read of it, and whether a line has come.
-    async fn look_into(&self, file: &ObjectMeta, position: &Position) -> Result<Seen> {
+    async fn probe(&self, file: &ObjectMeta, position: &Position) -> Result<Probe> {
         if file.size < position.byte {
-            return Ok(Seen::Changed);
+            return Ok(Probe::Changed);
         }
         let (tail, byte) = (position.tail(), position.byte.max(position.start()));
         let tail_bytes = tail.map_or(0, |tail| tail.bytes as u64);
         let range = byte.saturating_sub(tail_bytes)..file.size.min(byte + LOOK_BYTES);
         if range.is_empty() {
-            return Ok(Seen::NoLine);
+            return Ok(Probe::NoLine);
         }
         let mut now = file.clone();
-        let Some(text) = self.read(&mut now, range).await? else { return Ok(Seen::Gone) };
+        let Some(text) = self.read(&mut now, range).await? else { return Ok(Probe::Gone) };
         // A header leaves no tail.
         let is_hole = position.byte > 0 && text.first() == Some(&0);
         if tail.map_or(is_hole, |tail| !tail.begins(&text)) {
-            return Ok(if now.e_tag == file.e_tag { Seen::Changed } else { Seen::Gone });
+            return Ok(if now.e_tag == file.e_tag { Probe::Changed } else { Probe::Gone });
         }
         let new = text.get(tail_bytes as usize..).unwrap_or_default();
         let has_line = memchr(b'\n', new).is_some() || new.len() as u64 == LOOK_BYTES;
-        Ok(if has_line { Seen::Lines } else { Seen::NoLine })
+        Ok(if has_line { Probe::Lines } else { Probe::NoLine })
     }
 
     /// Has a log go on in another file.
     fn move_log(&self, identity: &str, mut log: Log, file: &ObjectMeta) {
-        let new = self.place.identity_of(file);
+        let new = self.root.identity_of(file);
         if let Some(log) = &mut log.position.log {
             log.identity.clone_from(&new);
         }
@@ -288,7 +286,7 @@ impl LogWatch {
         if self.options.compression_of(file.location.as_ref()) == Compression::None {
             return Ok(());
         }
-        let name = self.place.display(&file.location);
+        let name = self.root.display(&file.location);
         Err(Error::Invalid(format!(
             "file '{name}' is compressed: with 'source.follow' only plain text is read, so name a \
              pattern that leaves it out"
@@ -296,7 +294,7 @@ impl LogWatch {
     }
 
     fn replaced(&self, path: &Path) -> Error {
-        let name = self.place.display(path);
+        let name = self.root.display(path);
         Error::Invalid(format!(
             "file '{name}' was replaced: what was read of it is neither in it nor in another file of \
              its directory"
@@ -305,8 +303,8 @@ impl LogWatch {
 
     /// Returns the line without an end that is left of a rotated log, once that has been left alone.
     fn last_line(&self, file: &ObjectMeta) -> Option<Position> {
-        let (now, mut state) = (self.pace.now(), self.lock());
-        let log = state.logs.get_mut(&self.place.identity_of(file))?;
+        let (now, mut state) = (self.poller.now(), self.lock());
+        let log = state.logs.get_mut(&self.root.identity_of(file))?;
         let is_closed = now.since(*log.rotated.get_or_insert(now)) >= CLOSED_AFTER;
         let has_more = log.position.byte.max(log.position.start()) < file.size;
         (is_closed && !log.is_being_cut && has_more).then(|| Position {
@@ -340,14 +338,14 @@ impl LogWatch {
 }
 
 #[async_trait]
-impl Watch for LogWatch {
+impl Watch for LogFollower {
     async fn look(&self) -> Result<Vec<Split>> {
-        let now = self.pace.next().await;
+        let now = self.poller.next().await;
         let mut commits = std::mem::take(&mut self.lock().commits);
-        let listed = self.place.files_so_far(&mut commits).await;
+        let listed = self.root.files_so_far(&mut commits).await;
         self.lock().commits = commits;
         let mut listed = listed?;
-        listed.retain(|file| self.is_own(&self.place.identity_of(file)));
+        listed.retain(|file| self.is_own(&self.root.identity_of(file)));
         sort_by_time(&mut listed);
         // A cut may end during this look, after the search for the log's copy has passed it over.
         let being_cut = self.being_cut();
@@ -361,7 +359,7 @@ impl Watch for LogWatch {
         let (mut found, mut ranks, mut waiting) =
             (Vec::new(), self.ranks(), BTreeSet::<String>::new());
         for (file, is_listed) in files {
-            if being_cut.contains(&self.place.identity_of(&file)) {
+            if being_cut.contains(&self.root.identity_of(&file)) {
                 // The last lines of a rotated log are found by a later look, and newer files wait for them.
                 let rotated = self.log_of(&file).filter(|log| !log.is_at(&file));
                 waiting.extend(rotated.map(|log| log.sequence));
@@ -412,11 +410,11 @@ impl Watch for LogWatch {
 
     fn splits(&self) -> Vec<Split> {
         let state = self.lock();
-        let split = |share: &Share| {
-            let is_its = |identity: &str| share.holds(hash_bytes(identity.as_bytes()));
+        let split = |shard: &Shard| {
+            let is_its = |identity: &str| shard.holds(hash_bytes(identity.as_bytes()));
             let logs = state.logs.iter().filter(|(identity, _)| is_its(identity));
-            share.split(saved::save(logs))
+            shard.split(saved::save(logs))
         };
-        self.shares.iter().map(split).collect()
+        self.shards.iter().map(split).collect()
     }
 }

@@ -6,7 +6,7 @@ use super::Log;
 use crate::Result;
 use crate::connector::filesystem::source::position::{LogId, Position};
 use crate::connector::filesystem::source::tail::Tail;
-use crate::connector::filesystem::watch::monitor::wrong_share;
+use crate::connector::filesystem::watch::monitor::malformed_shard;
 use crate::connector::position_version::versioned;
 
 /// The newest version that this release reads. Version 1 does not state its version.
@@ -28,7 +28,7 @@ pub(super) fn save<'a>(logs: impl Iterator<Item = (&'a String, &'a Log)>) -> Str
 /// Reads that form, or the list of paths and positions that earlier releases wrote.
 pub(super) fn restore(text: &str) -> Result<Vec<Log>> {
     versioned(text, "the positions of followed logs", VERSION)?;
-    parse(text).ok_or_else(|| wrong_share(text))
+    parse(text).ok_or_else(|| malformed_shard(text))
 }
 
 fn parse(text: &str) -> Option<Vec<Log>> {

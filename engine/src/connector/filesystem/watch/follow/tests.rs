@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::LogWatch;
+use super::LogFollower;
 use crate::Result;
 use crate::connector::filesystem::FilesystemSource;
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::source::position::Position;
 use crate::connector::filesystem::source::tests::Files;
-use crate::connector::filesystem::watch::monitor::{Pace, unknown};
+use crate::connector::filesystem::table_root::TableRoot;
+use crate::connector::filesystem::watch::monitor::{Poller, unknown};
 use crate::connector::{Divisible, PieceSize, Read, Split, SplitState, Watch};
 use crate::format::RECORD_BYTES_MAX;
 use crate::format::testing::rows_as_text;
@@ -27,7 +27,7 @@ struct Followed {
     files: Files,
     path: &'static str,
     clock: Arc<SimulatedClock>,
-    watch: LogWatch,
+    watch: LogFollower,
     /// The format and further options of the table.
     options: Vec<(&'static str, &'static str)>,
     rows: Vec<String>,
@@ -95,13 +95,13 @@ impl Followed {
     }
 }
 
-fn watch(files: &Files, path: &str, clock: &Arc<SimulatedClock>, known: Vec<Split>) -> LogWatch {
-    let place = Place::resolve(path, &Storage::local(files.directory.path()).unwrap()).unwrap();
-    let pace = Pace::new(Arc::clone(clock) as _, Duration::from_secs(1));
+fn watch(files: &Files, path: &str, clock: &Arc<SimulatedClock>, known: Vec<Split>) -> LogFollower {
+    let root = TableRoot::resolve(path, &Storage::local(files.directory.path()).unwrap()).unwrap();
+    let poller = Poller::new(Arc::clone(clock) as _, Duration::from_secs(1));
     let options = [("path", path), ("format", "csv"), ("source.follow", "true")];
     let options = options.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let mut known = known.into_iter().map(SplitState::unread).collect();
-    LogWatch::new(place, pace, Options::parse(&options).unwrap(), &mut known).unwrap()
+    LogFollower::new(root, poller, Options::parse(&options).unwrap(), &mut known).unwrap()
 }
 
 #[tokio::test]
@@ -481,13 +481,14 @@ async fn a_record_past_the_limit_is_refused_or_skipped_once() {
 #[test]
 fn positions_of_a_newer_version_are_refused() {
     let files = Files::new(&[]);
-    let place = Place::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
-    let pace = Pace::new(Arc::new(SimulatedClock::new(0)), Duration::from_secs(1));
+    let root = TableRoot::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
+    let poller = Poller::new(Arc::new(SimulatedClock::new(0)), Duration::from_secs(1));
     let options = [("path", "file:///t"), ("format", "csv")];
     let options = options.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let split = Split { position: r#"{"version":2}"#.to_owned(), ..unknown(true).remove(0) };
     let (options, mut splits) =
         (Options::parse(&options).unwrap(), vec![SplitState::unread(split)]);
-    let error = LogWatch::new(place.unwrap(), pace, options, &mut splits).unwrap_err().to_string();
+    let error =
+        LogFollower::new(root.unwrap(), poller, options, &mut splits).unwrap_err().to_string();
     assert!(error.contains("the positions of followed logs: it has version 2"), "{error}");
 }

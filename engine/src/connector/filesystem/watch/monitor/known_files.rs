@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::json;
 
-use super::{Share, wrong_share};
+use super::{Shard, malformed_shard};
 use crate::Result;
 use crate::connector::Split;
 use crate::connector::position_version::versioned;
@@ -39,10 +39,10 @@ impl VersionHash {
 
 /// The taken files of one worker's shares.
 #[derive(Debug, Default)]
-pub(crate) struct TakenFiles {
-    shares: Vec<Share>,
+pub(crate) struct KnownFiles {
+    shards: Vec<Shard>,
     /// Whether the job began with version 1.
-    shares_by_name: bool,
+    shards_by_name: bool,
     /// By the hash of the name. Two of 100,000 names have the same hash once in four billion tables.
     files: BTreeMap<u64, VersionHash>,
 }
@@ -58,54 +58,54 @@ impl Vanished {
     }
 }
 
-impl TakenFiles {
+impl KnownFiles {
     /// Returns the position of a share of a new job.
     pub(crate) fn none() -> String {
         Self::default().position(&[])
     }
 
     /// Reads the positions of shares.
-    pub(crate) fn restore(shares: Vec<(Share, String)>) -> Result<Self> {
-        let mut taken = Self::default();
-        for (share, position) in shares {
+    pub(crate) fn restore(shards: Vec<(Shard, String)>) -> Result<Self> {
+        let mut known = Self::default();
+        for (shard, position) in shards {
             let object = versioned(&position, "the list of monitored files", VERSION)?;
             let text = object.as_ref().map_or(Some(&*position), |it| it.get("files")?.as_str());
-            let files = text.and_then(parse_files).ok_or_else(|| wrong_share(&position))?;
-            taken.shares.push(share);
-            taken.shares_by_name = object.is_none();
-            taken.files.extend(files);
+            let files = text.and_then(parse_files).ok_or_else(|| malformed_shard(&position))?;
+            known.shards.push(shard);
+            known.shards_by_name = object.is_none();
+            known.files.extend(files);
         }
-        Ok(taken)
+        Ok(known)
     }
 
     /// Returns the split of each share.
     pub(crate) fn splits(&self) -> Vec<Split> {
-        let split = |share: &Share| {
+        let split = |shard: &Shard| {
             let files = self.files.iter().map(|(name, version)| (*name, version.half()));
-            let own = files.filter(|(name, version)| share.holds(self.share_key(*name, *version)));
+            let own = files.filter(|(name, version)| shard.holds(self.shard_key(*name, *version)));
             let bytes = own.flat_map(|(name, version)| {
                 name.to_le_bytes().into_iter().chain(version.to_le_bytes())
             });
-            share.split(self.position(&bytes.collect::<Vec<_>>()))
+            shard.split(self.position(&bytes.collect::<Vec<_>>()))
         };
-        self.shares.iter().map(split).collect()
+        self.shards.iter().map(split).collect()
     }
 
     fn position(&self, files: &[u8]) -> String {
         let files = BASE64_STANDARD.encode(files);
-        if self.shares_by_name {
+        if self.shards_by_name {
             return files;
         }
         json!({ "version": VERSION, "files": files }).to_string()
     }
 
-    fn share_key(&self, name: u64, version: u32) -> u64 {
-        if self.shares_by_name { name } else { version.into() }
+    fn shard_key(&self, name: u64, version: u32) -> u64 {
+        if self.shards_by_name { name } else { version.into() }
     }
 
     /// Tells whether this worker is the one to take a file.
     pub(crate) fn is_own(&self, name: u64, version: u64) -> bool {
-        self.shares.iter().any(|share| share.holds(self.share_key(name, version as u32)))
+        self.shards.iter().any(|shard| shard.holds(self.shard_key(name, version as u32)))
     }
 
     /// Tells whether the file that was taken under a name has this version. Returns `None` if there is none.

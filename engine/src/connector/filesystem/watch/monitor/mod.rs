@@ -11,10 +11,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 
-use self::known_files::TakenFiles;
+use self::known_files::KnownFiles;
 use crate::connector::filesystem::commit::log::CommitLog;
-use crate::connector::filesystem::location::Place;
 use crate::connector::filesystem::source::position::Position;
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Split, SplitState, Watch};
 use crate::hash::hash_bytes;
 use crate::time::{ClockRef, Instant, TimestampMs};
@@ -42,12 +42,12 @@ const UNKNOWN: &str = "/new files/";
 
 /// A share in a table's files, by hashes of what they are known by. Each worker looks out for its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Share {
+pub(crate) struct Shard {
     number: u64,
     of: u64,
 }
 
-impl Share {
+impl Shard {
     /// Into how many shares files are dealt whose rows nobody expects in the order of their times.
     const MANY: u64 = 16;
 
@@ -70,24 +70,24 @@ impl Share {
 /// Returns the splits that stand for a table of which no file is known. With a watermark it has to be one:
 /// several workers would not find files at the same moment, and make each other's rows late.
 pub(crate) fn unknown(is_one: bool) -> Vec<Split> {
-    let of = if is_one { 1 } else { Share::MANY };
-    (0..of).map(|number| Share { number, of }.split(String::new())).collect()
+    let of = if is_one { 1 } else { Shard::MANY };
+    (0..of).map(|number| Shard { number, of }.split(String::new())).collect()
 }
 
 /// Tells whether some of these splits stand for what is not known.
-pub(crate) fn has_shares(splits: &[SplitState]) -> bool {
-    splits.iter().any(|state| Share::of_split(&state.split).is_some())
+pub(crate) fn has_shards(splits: &[SplitState]) -> bool {
+    splits.iter().any(|state| Shard::of_split(&state.split).is_some())
 }
 
 /// Takes those splits out that stand for what is not known, and returns what is, by share.
-pub(crate) fn take_shares(splits: &mut Vec<SplitState>) -> Vec<(Share, String)> {
-    let shares = splits.extract_if(.., |state| Share::of_split(&state.split).is_some());
-    shares
-        .filter_map(|state| Some((Share::of_split(&state.split)?, state.split.position)))
+pub(crate) fn take_shards(splits: &mut Vec<SplitState>) -> Vec<(Shard, String)> {
+    let shards = splits.extract_if(.., |state| Shard::of_split(&state.split).is_some());
+    shards
+        .filter_map(|state| Some((Shard::of_split(&state.split)?, state.split.position)))
         .collect()
 }
 
-pub(crate) fn wrong_share(position: &str) -> Error {
+pub(crate) fn malformed_shard(position: &str) -> Error {
     Error::Restore {
         what: format!("source position {position}"),
         reason: "it does not say which files are known".to_owned(),
@@ -98,13 +98,13 @@ pub(crate) fn wrong_share(position: &str) -> Error {
 const DRIFT_MAX_MS: u64 = 1000;
 
 /// Looks at a table once in an interval.
-pub(crate) struct Pace {
+pub(crate) struct Poller {
     clock: ClockRef,
     interval: Duration,
     last: Mutex<Option<(Instant, TimestampMs)>>,
 }
 
-impl Pace {
+impl Poller {
     pub(crate) fn new(clock: ClockRef, interval: Duration) -> Self {
         Self { clock, interval, last: Mutex::default() }
     }
@@ -134,39 +134,43 @@ impl Pace {
 ///
 /// A file is taken once it has been left alone for an interval, so that none is read while it is
 /// being copied. After that it must not change, but it may be renamed.
-pub(crate) struct FolderWatch {
-    place: Place,
-    pace: Pace,
+pub(crate) struct DirectoryMonitor {
+    root: TableRoot,
+    poller: Poller,
     state: Mutex<State>,
 }
 
 #[derive(Debug)]
 struct State {
-    taken: TakenFiles,
+    known: KnownFiles,
     /// The files of the last look: a hash of each file's version by the hash of its name.
     seen: HashMap<u64, u64>,
     log: CommitLog,
     has_looked: bool,
 }
 
-impl std::fmt::Debug for FolderWatch {
+impl std::fmt::Debug for DirectoryMonitor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("FolderWatch").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("DirectoryMonitor").field("place", &self.root).finish_non_exhaustive()
     }
 }
 
-impl FolderWatch {
+impl DirectoryMonitor {
     /// Looks for the files of those `splits` that stand for unknown ones, and takes them out.
-    pub(crate) fn new(place: Place, pace: Pace, splits: &mut Vec<SplitState>) -> Result<Self> {
-        let taken = TakenFiles::restore(take_shares(splits))?;
+    pub(crate) fn new(
+        root: TableRoot,
+        poller: Poller,
+        splits: &mut Vec<SplitState>,
+    ) -> Result<Self> {
+        let known = KnownFiles::restore(take_shards(splits))?;
         let state =
-            State { taken, seen: HashMap::new(), log: CommitLog::default(), has_looked: false };
-        Ok(Self { place, pace, state: Mutex::new(state) })
+            State { known, seen: HashMap::new(), log: CommitLog::default(), has_looked: false };
+        Ok(Self { root, poller, state: Mutex::new(state) })
     }
 
     /// Returns the splits that a new job begins with; see [`unknown`].
     pub(crate) fn unknown(is_one: bool) -> Vec<Split> {
-        let position = TakenFiles::none();
+        let position = KnownFiles::none();
         unknown(is_one)
             .into_iter()
             .map(|split| Split { position: position.clone(), ..split })
@@ -187,38 +191,38 @@ impl FolderWatch {
         let state = &mut *self.lock();
         let name_of = |file: &ObjectMeta| hash_bytes(file.location.as_ref().as_bytes());
         let seen: HashMap<_, _> = files.iter().map(|it| (name_of(it), version_hash(it))).collect();
-        let vanished = state.taken.vanished(&seen);
+        let vanished = state.known.vanished(&seen);
         let mut found = Vec::new();
         // Files that are committed are complete.
         let are_committed = !state.log.is_empty();
-        for (place, file) in (0..).zip(files) {
+        for (index, file) in (0..).zip(files) {
             let (name, version) = (name_of(&file), version_hash(&file));
             let before = state.seen.get(&name);
-            match state.taken.is_unchanged(name, version) {
+            match state.known.is_unchanged(name, version) {
                 Some(true) => continue,
                 Some(false) if before.is_some() || !state.has_looked => {
                     return Err(self.changed(&file));
                 }
                 // Another file has the name of one that had gone.
-                Some(false) | None => state.taken.remove(name),
+                Some(false) | None => state.known.remove(name),
             }
             // Without an etag, two files of one size and time would pass for one.
             if file.e_tag.is_some() && vanished.contains(version) {
-                state.taken.insert(name, version);
+                state.known.insert(name, version);
                 continue;
             }
             let is_complete =
                 are_committed || self.is_complete(&file, before == Some(&version), now);
-            if state.taken.is_own(name, version) && is_complete && file.size > 0 {
+            if state.known.is_own(name, version) && is_complete && file.size > 0 {
                 let rank =
-                    if are_committed { place } else { file.last_modified.timestamp_micros() };
+                    if are_committed { index } else { file.last_modified.timestamp_micros() };
                 found.push((rank, file));
             }
         }
         // A directory without any may be a mount that is away.
         if !seen.is_empty() && state.has_looked {
             // A file stays known for one more look: a listing may miss both names of a renamed file.
-            state.taken.retain(|name| seen.contains_key(&name) || state.seen.contains_key(&name));
+            state.known.retain(|name| seen.contains_key(&name) || state.seen.contains_key(&name));
         }
         state.seen = seen;
         state.has_looked = true;
@@ -231,13 +235,13 @@ impl FolderWatch {
         let is_older = |ms: i64| left_alone_ms.is_some_and(|time| time >= ms);
         let suffix = temporary_suffix(file.location.as_ref());
         // A path that names the suffix asks for such files.
-        let is_upload = suffix.is_some() && suffix != temporary_suffix(self.place.url());
-        (is_unchanged || is_older(self.pace.interval.as_millis() as i64))
+        let is_upload = suffix.is_some() && suffix != temporary_suffix(self.root.url());
+        (is_unchanged || is_older(self.poller.interval.as_millis() as i64))
             && (!is_upload || is_older(TEMPORARY_MS))
     }
 
     fn changed(&self, file: &ObjectMeta) -> Error {
-        let name = self.place.display(&file.location);
+        let name = self.root.display(&file.location);
         Error::Invalid(format!(
             "file '{name}' has changed after it was taken: with 'source.monitor-interval' files are \
              added whole, and stay as they are"
@@ -272,11 +276,11 @@ pub(crate) fn version_of(file: &ObjectMeta) -> u32 {
 }
 
 #[async_trait]
-impl Watch for FolderWatch {
+impl Watch for DirectoryMonitor {
     async fn look(&self) -> Result<Vec<Split>> {
-        let now = self.pace.next().await;
+        let now = self.poller.next().await;
         let mut log = std::mem::take(&mut self.lock().log);
-        let files = self.place.files_so_far(&mut log).await;
+        let files = self.root.files_so_far(&mut log).await;
         self.lock().log = log;
         let mut found = self.sort_out(files?, now)?;
         found.sort_unstable_by(|one, other| {
@@ -294,7 +298,7 @@ impl Watch for FolderWatch {
         for split in found {
             let name = hash_bytes(split.id.as_bytes());
             if let Some(version) = state.seen.get(&name) {
-                state.taken.insert(name, *version);
+                state.known.insert(name, *version);
             }
         }
     }
@@ -306,6 +310,6 @@ impl Watch for FolderWatch {
     fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}
 
     fn splits(&self) -> Vec<Split> {
-        self.lock().taken.splits()
+        self.lock().known.splits()
     }
 }

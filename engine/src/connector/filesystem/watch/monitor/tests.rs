@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
-use super::{FolderWatch, Pace, unknown, version_of};
-use crate::connector::filesystem::location::Place;
+use super::{DirectoryMonitor, Poller, unknown, version_of};
 use crate::connector::filesystem::source::tests::{Files, read_split, write};
+use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Split, SplitState, Watch};
 use crate::hash::hash_bytes;
 use crate::storage::Storage;
@@ -22,17 +22,18 @@ const LATER: TimestampMs = 1 << 42;
 struct Watched {
     files: Files,
     clock: Arc<SimulatedClock>,
-    watch: FolderWatch,
+    watch: DirectoryMonitor,
 }
 
 impl Watched {
     fn new(files: Files, now: TimestampMs, splits: Vec<Split>) -> Self {
-        let place = Place::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
+        let root =
+            TableRoot::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
         let clock = Arc::new(SimulatedClock::new(now));
         let mut splits = splits.into_iter().map(SplitState::unread).collect();
-        let watch = FolderWatch::new(
-            place.unwrap(),
-            Pace::new(Arc::clone(&clock) as _, SECOND),
+        let watch = DirectoryMonitor::new(
+            root.unwrap(),
+            Poller::new(Arc::clone(&clock) as _, SECOND),
             &mut splits,
         );
         assert!(splits.is_empty(), "{splits:?}");
@@ -140,12 +141,12 @@ impl Clock for ClockThatIsSet {
 #[tokio::test]
 async fn a_clock_that_is_set_makes_no_file_complete() {
     let files = Files::new(&[]);
-    let place = Place::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
+    let root = TableRoot::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
     let (clock, ahead_ms) = (SimulatedClock::new(LATER), AtomicI64::new(0));
     let clock = Arc::new(ClockThatIsSet { clock, ahead_ms });
     let mut splits = unknown(false).into_iter().map(SplitState::unread).collect();
-    let pace = Pace::new(Arc::clone(&clock) as _, SECOND);
-    let watch = FolderWatch::new(place.unwrap(), pace, &mut splits).unwrap();
+    let poller = Poller::new(Arc::clone(&clock) as _, SECOND);
+    let watch = DirectoryMonitor::new(root.unwrap(), poller, &mut splits).unwrap();
     let look = async || {
         clock.clock.advance_to(clock.clock.now_ms() + 1000);
         watch.look().await.unwrap().len()
@@ -173,7 +174,7 @@ async fn a_directory_that_was_away_is_not_read_again() {
 
 #[tokio::test]
 async fn a_file_that_is_renamed_is_not_read_again() {
-    for begin in [unknown(false), FolderWatch::unknown(false)] {
+    for begin in [unknown(false), DirectoryMonitor::unknown(false)] {
         let watched = Watched::new(Files::new(&[("t/a.new", b"1\n")]), LATER, begin);
         assert_eq!(watched.look().await, ["a.new"]);
         std::fs::rename(watched.path("a.new"), watched.path("a.csv")).unwrap();
@@ -193,7 +194,8 @@ async fn a_renamed_file_stays_with_the_worker_that_took_it() {
     let mut files = Files::new(&[]);
     let names = || (0..20).map(|number| format!("t/{number}.new"));
     names().for_each(|name| write(files.directory.path(), &name, b"1\n"));
-    let mut workers: Vec<_> = FolderWatch::unknown(false).chunks(8).map(<[_]>::to_vec).collect();
+    let mut workers: Vec<_> =
+        DirectoryMonitor::unknown(false).chunks(8).map(<[_]>::to_vec).collect();
     let mut found = 0;
     for round in 0..2 {
         for splits in &mut workers {
@@ -211,7 +213,7 @@ async fn a_renamed_file_stays_with_the_worker_that_took_it() {
 #[tokio::test]
 async fn an_upload_that_pauses_under_a_temporary_name_is_read_when_it_is_complete() {
     let files = Files::new(&[("t/a.csv.part", b"1\n"), ("t/old.TMP", b"1\n")]);
-    let watched = Watched::new(files, 1_000_000, FolderWatch::unknown(false));
+    let watched = Watched::new(files, 1_000_000, DirectoryMonitor::unknown(false));
     modify(&watched.path("a.csv.part"), 990);
     modify(&watched.path("old.TMP"), 402);
     assert!(watched.look().await.is_empty());
@@ -235,22 +237,23 @@ async fn a_file_that_is_renamed_before_it_is_opened_is_read() {
 #[tokio::test]
 async fn a_list_of_version_1_is_resumed_and_a_newer_one_is_refused() {
     let files = Files::new(&[("t/a", b"1\n"), ("t/b", b"1\n")]);
-    let place = Place::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
-    let place = place.unwrap();
+    let root = TableRoot::resolve("file:///t", &Storage::local(files.directory.path()).unwrap());
+    let root = root.unwrap();
     // The version of a file has its inode, so these bytes cannot be a constant.
-    let (name, version) = (hash_bytes(b"t/a"), version_of(&place.files().await.unwrap()[0]));
+    let (name, version) = (hash_bytes(b"t/a"), version_of(&root.files().await.unwrap()[0]));
     let known = BASE64_STANDARD.encode([&name.to_le_bytes()[..], &version.to_le_bytes()].concat());
-    let share = |number: u64| Split {
+    let shard = |number: u64| Split {
         id: format!("/new files/{number} of 16"),
         position: if name % 16 == number { known.clone() } else { String::new() },
     };
-    let old: Vec<_> = (0..16).map(share).collect();
+    let old: Vec<_> = (0..16).map(shard).collect();
     let watched = Watched::new(files, LATER, old.clone());
     assert_eq!(watched.watch.splits(), old);
     assert_eq!(watched.look().await, ["b"]);
 
-    let newer = Split { position: r#"{"version":3}"#.to_owned(), ..share(0) };
-    let pace = Pace::new(watched.clock, SECOND);
-    let error = FolderWatch::new(place, pace, &mut vec![SplitState::unread(newer)]).unwrap_err();
+    let newer = Split { position: r#"{"version":3}"#.to_owned(), ..shard(0) };
+    let poller = Poller::new(watched.clock, SECOND);
+    let error =
+        DirectoryMonitor::new(root, poller, &mut vec![SplitState::unread(newer)]).unwrap_err();
     assert!(error.to_string().contains("the list of monitored files: it has version 3"), "{error}");
 }

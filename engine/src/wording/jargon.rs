@@ -57,7 +57,7 @@ const WORDS: &[&str] = &[
 
 /// Tells whether a message is one for programmers.
 #[must_use]
-pub fn is_foreign(message: &str) -> bool {
+pub fn has_jargon(message: &str) -> bool {
     let is_of_name = |c: char| c.is_alphanumeric() || c == '_';
     message.contains("::")
         || message.contains("[TypeSignature")
@@ -66,8 +66,8 @@ pub fn is_foreign(message: &str) -> bool {
 
 /// Returns a message, or what is said instead of one for programmers, who find theirs in the log.
 #[must_use]
-pub fn in_plain_words(message: String, instead: &str) -> String {
-    if !is_foreign(&message) {
+pub fn unless_jargon(message: String, instead: &str) -> String {
+    if !has_jargon(&message) {
         return message;
     }
     debug!(message, "a message is for programmers");
@@ -80,9 +80,9 @@ mod tests {
 
     #[test]
     fn only_words_of_programmers_are_foreign() {
-        assert!(is_foreign("expr type STRING can't cast to BIGINT in InSubquery"));
-        assert!(is_foreign("unsupported ast node in sqltorel: Foo"));
-        assert!(!is_foreign("cannot cast 'express' to BIGINT"));
-        assert_eq!(in_plain_words("Some(1)".to_owned(), "no"), "no");
+        assert!(has_jargon("expr type STRING can't cast to BIGINT in InSubquery"));
+        assert!(has_jargon("unsupported ast node in sqltorel: Foo"));
+        assert!(!has_jargon("cannot cast 'express' to BIGINT"));
+        assert_eq!(unless_jargon("Some(1)".to_owned(), "no"), "no");
     }
 }

@@ -17,20 +17,20 @@ const POSITION_VERSION: u64 = 1;
 /// A split's share of the numbers `0, 1, 2, …`: they are dealt out in blocks in turn, so that
 /// splits read side by side advance in step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Share {
+pub(super) struct Stripe {
     split: u64,
     splits: u64,
     block: u64,
     next: u64,
 }
 
-impl Share {
+impl Stripe {
     /// Cuts the numbers into `splits` shares of blocks of `block` numbers.
     pub(super) fn splits(splits: usize, block: u64) -> Vec<Split> {
         let splits = splits.max(1) as u64;
-        let share = |split| Self { split, splits, block, next: split * block };
+        let stripe = |split| Self { split, splits, block, next: split * block };
         (0..splits)
-            .map(|split| Split { id: split.to_string(), position: share(split).position() })
+            .map(|split| Split { id: split.to_string(), position: stripe(split).position() })
             .collect()
     }
 
@@ -45,16 +45,16 @@ impl Share {
         let number = |key: &str| {
             value.get(key).and_then(Value::as_u64).ok_or_else(|| invalid("a number is missing"))
         };
-        let share = Self {
+        let stripe = Self {
             split: number("split")?,
             splits: number("splits")?,
             block: number("block")?,
             next: number("next")?,
         };
-        if share.block == 0 || share.split >= share.splits {
+        if stripe.block == 0 || stripe.split >= stripe.splits {
             return Err(invalid("its numbers do not fit together"));
         }
-        Ok(share)
+        Ok(stripe)
     }
 
     /// Writes the position.
@@ -101,23 +101,23 @@ pub(super) fn block_size(rows_per_second: Option<u64>, full: u64) -> u64 {
 
 /// Holds a source to a number of rows per second over all its splits.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct RateLimiter {
     rows_per_second: u64,
     clock: ClockRef,
     /// When the row `first` was due; set by the first call.
     started: Option<(Instant, u64)>,
 }
 
-impl Pace {
+impl RateLimiter {
     /// Makes a pace that begins with its first use.
     pub(super) fn new(rows_per_second: u64, clock: ClockRef) -> Self {
         Self { rows_per_second, clock, started: None }
     }
 
     /// Returns the number below which all rows are due.
-    pub(super) fn due(&mut self, share: &Share) -> u64 {
+    pub(super) fn due(&mut self, stripe: &Stripe) -> u64 {
         let now = self.clock.instant();
-        let (start, first) = *self.started.get_or_insert_with(|| (now, share.round()));
+        let (start, first) = *self.started.get_or_insert_with(|| (now, stripe.round()));
         let due = now.since(start).as_millis() * u128::from(self.rows_per_second) / 1000;
         first.saturating_add(u64::try_from(due).unwrap_or(u64::MAX)).saturating_add(1)
     }
@@ -145,23 +145,23 @@ pub(super) enum Next {
 /// A split's share of the numbers below an end, held to a pace.
 #[derive(Debug)]
 pub(super) struct Counter {
-    pub(super) share: Share,
+    pub(super) stripe: Stripe,
     pub(super) end: u64,
-    pub(super) pace: Option<Pace>,
+    pub(super) pace: Option<RateLimiter>,
     /// How long the split stays open after its last number, and the time when that is over.
-    pub(super) stay: Option<Stay>,
+    pub(super) linger: Option<Linger>,
 }
 
 /// Keeps a split open after its last number.
 #[derive(Debug)]
-pub(super) struct Stay {
+pub(super) struct Linger {
     pub(super) open: Duration,
     pub(super) clock: ClockRef,
     /// Set when the numbers have run out.
     pub(super) until: Option<Instant>,
 }
 
-impl Stay {
+impl Linger {
     fn next(&mut self) -> Next {
         let now = self.clock.instant();
         let until = *self.until.get_or_insert(now + self.open);
@@ -172,11 +172,11 @@ impl Stay {
 impl Counter {
     /// Returns the next numbers, at most a batch of them.
     pub(super) fn next(&mut self) -> Next {
-        if self.share.next() >= self.end {
-            return self.stay.as_mut().map_or(Next::End, Stay::next);
+        if self.stripe.next() >= self.end {
+            return self.linger.as_mut().map_or(Next::End, Linger::next);
         }
-        let due = self.pace.as_mut().map_or(u64::MAX, |pace| pace.due(&self.share));
-        match self.share.take(self.end.min(due), TARGET_BATCH_ROWS as u64) {
+        let due = self.pace.as_mut().map_or(u64::MAX, |pace| pace.due(&self.stripe));
+        match self.stripe.take(self.end.min(due), TARGET_BATCH_ROWS as u64) {
             Some(numbers) => Next::Numbers(numbers),
             None => Next::NotBefore(self.wake_time()),
         }
@@ -187,7 +187,7 @@ impl Counter {
     fn wake_time(&self) -> Instant {
         self.pace.as_ref().map_or(Instant::MAX, |pace| {
             let worth = pace.rows_per_second / 100;
-            let last = self.share.next().saturating_add(worth.saturating_sub(1));
+            let last = self.stripe.next().saturating_add(worth.saturating_sub(1));
             pace.time_of(last.min(self.end - 1))
         })
     }
@@ -202,10 +202,10 @@ mod tests {
     #[test]
     fn shares_are_disjoint_and_complete_whatever_the_steps() {
         let mut seen = vec![0; 1000];
-        for split in Share::splits(3, 7) {
-            let mut share = Share::parse(&split.position).unwrap();
-            while let Some(numbers) = share.take(1000, 5) {
-                assert_eq!(Share::parse(&share.position()).unwrap(), share);
+        for split in Stripe::splits(3, 7) {
+            let mut stripe = Stripe::parse(&split.position).unwrap();
+            while let Some(numbers) = stripe.take(1000, 5) {
+                assert_eq!(Stripe::parse(&stripe.position()).unwrap(), stripe);
                 numbers.for_each(|number| seen[number as usize] += 1);
             }
         }
@@ -215,11 +215,11 @@ mod tests {
     #[test]
     fn a_pace_hands_out_what_is_due_and_says_when_to_come_back() {
         let clock = Arc::new(SimulatedClock::new(1000));
-        let share = Share::parse(&Share::splits(1, 50)[0].position).unwrap();
-        let pace = Some(Pace::new(10, clock.clone()));
-        let stay =
-            Some(Stay { open: Duration::from_millis(100), clock: clock.clone(), until: None });
-        let mut counter = Counter { share, end: 4, pace, stay };
+        let stripe = Stripe::parse(&Stripe::splits(1, 50)[0].position).unwrap();
+        let pace = Some(RateLimiter::new(10, clock.clone()));
+        let linger =
+            Some(Linger { open: Duration::from_millis(100), clock: clock.clone(), until: None });
+        let mut counter = Counter { stripe, end: 4, pace, linger };
         assert_eq!(counter.next(), Next::Numbers(0..1));
         assert_eq!(counter.next(), Next::NotBefore(Instant::from_millis(1100)));
         clock.advance_to(1250);
@@ -234,14 +234,14 @@ mod tests {
     #[test]
     fn a_damaged_position_is_refused() {
         for position in ["", "{}", r#"{"split":2,"splits":2,"block":1,"next":0}"#] {
-            assert!(matches!(Share::parse(position), Err(Error::Restore { .. })), "{position}");
+            assert!(matches!(Stripe::parse(position), Err(Error::Restore { .. })), "{position}");
         }
     }
 
     #[test]
     fn a_position_of_a_newer_version_is_refused() {
         let position = r#"{"version":2,"split":0,"splits":2,"block":1,"next":0}"#;
-        let error = Share::parse(position).unwrap_err().to_string();
+        let error = Stripe::parse(position).unwrap_err().to_string();
         assert!(error.contains("the position of a generator: it has version 2"), "{error}");
     }
 }

@@ -11,7 +11,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 
 use super::commit::log::{CommitLog, Since};
-use super::commit::packs::Numbers;
+use super::commit::packs::CommitRange;
 use super::partition::unescape;
 use super::pattern::Pattern;
 use super::sink::writer::join;
@@ -28,7 +28,7 @@ const DELETES_AT_ONCE: usize = 8;
 
 /// The path of a table: a file, a directory or a pattern.
 #[derive(Clone)]
-pub(super) struct Place {
+pub(super) struct TableRoot {
     pub(super) store: Arc<dyn ObjectStore>,
     /// The file or directory, or the directory that the pattern is relative to.
     pub(super) path: Path,
@@ -38,13 +38,13 @@ pub(super) struct Place {
     url: String,
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for TableRoot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Place").field(&self.url).finish()
+        f.debug_tuple("TableRoot").field(&self.url).finish()
     }
 }
 
-impl Place {
+impl TableRoot {
     /// Finds the store of a URL. In those of files `%20` and its like stand for what they do in
     /// URLs.
     ///
@@ -148,7 +148,7 @@ impl Place {
         }
         let (mut all, system) = self.list_user_files(&self.path).await?;
         let is_commit =
-            |file: &ObjectMeta| Numbers::of_name(self.relative(&file.location)).is_some();
+            |file: &ObjectMeta| CommitRange::of_name(self.relative(&file.location)).is_some();
         if self.pattern.is_none() && all.iter().any(is_commit) {
             let all = self.by_name(all);
             if let Some(gone) = log.read_on(self, all.keys(), Since::LastOverwrite).await? {
