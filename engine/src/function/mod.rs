@@ -37,6 +37,7 @@ pub use internal::arithmetic::{
 pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
 pub use internal::change_weight::CHANGE_WEIGHT;
+pub(crate) use internal::floor_cast::floor_cast;
 pub(crate) use internal::floor_cast::floor_cast as to_coarser;
 pub use internal::floor_cast::{TO_COARSER, loses_time_precision};
 pub use internal::interval_order::{
