@@ -17,7 +17,7 @@ use rainstorm_engine::function::{Registry, TO_COARSER};
 use crate::bind::StagedExpression;
 use crate::check::types::{check_constants, check_types};
 use crate::check::{sizes, subquery_depth};
-use crate::coerce::string_casts::Texts;
+use crate::coerce::string_casts::StringCasts;
 use crate::coerce::{
     arguments, arithmetic, common_type, literals, map_keys, range_frames, row_casts,
     set_operations, time_precision, type_hints, wide_sums,
@@ -40,37 +40,44 @@ pub(crate) fn prepare(
     engine: Engine,
     functions: &Registry,
 ) -> Result<LogicalPlan> {
-    let plan = repeated_ctes::of_plan(literals::of_plan(with_typed_steps(plan)?)?)?;
-    let plan = nondeterministic::of_plan(walk(
+    let plan = repeated_ctes::renumber_repeated_calls(literals::narrow_integer_literals(
+        with_typed_steps(plan)?,
+    )?)?;
+    let plan = nondeterministic::project_nondeterministic_calls(walk(
         plan,
-        &[&extract::of_node],
-        &[&|expr, _| predicates::with_own_names(expr)],
+        &[&extract::extract_subqueries],
+        &[&|expr, _| predicates::rename_shadowing_columns(expr)],
     )?)?;
     let equality = Equality::new(functions)?;
     let plan = walk(
         plan,
         &[
-            &|plan| lateral::of_node(plan, functions),
-            &|plan| common_type::of_node(plan, functions),
-            &|plan| set_operations::common_types(plan, functions),
-            &|plan| set_operations::count_copies(plan, functions),
-            &|plan| predicates::of_node(plan, engine, functions).and_then(subquery_depth::checked),
-            &|plan| range_frames::of_node(plan, &equality),
-            &grouping_sets::of_node,
+            &|plan| lateral::rewrite_lateral_unnest(plan, functions),
+            &|plan| common_type::unify_key_and_values_types(plan, functions),
+            &|plan| set_operations::unify_set_operation_types(plan, functions),
+            &|plan| set_operations::number_duplicate_rows(plan, functions),
+            &|plan| {
+                predicates::decorrelate_in_subqueries(plan, engine, functions)
+                    .and_then(subquery_depth::check_subquery_depth)
+            },
+            &|plan| range_frames::coerce_range_frames(plan, &equality),
+            &grouping_sets::project_grouping_expressions,
         ],
         &[
-            &|expr, schema| Ok(chains::with_one_interval(expr, schema)),
-            &|expr, schema| common_type::of_expr(expr, schema, functions),
-            &|expr, schema| row_casts::of_expr(expr, schema, functions),
-            &|expr, schema| arguments::with_room(expr, schema),
-            &|expr, schema| Ok(type_hints::of_expr(expr, schema)),
+            &|expr, schema| Ok(chains::merge_added_intervals(expr, schema)),
+            &|expr, schema| common_type::unify_operand_types(expr, schema, functions),
+            &|expr, schema| row_casts::cast_rows_by_position(expr, schema, functions),
+            &|expr, schema| arguments::widen_rounded_decimals(expr, schema),
+            &|expr, schema| Ok(type_hints::annotate_deep_chains(expr, schema)),
         ],
     )?;
     let plan = with_outer_types(plan)?;
     check_types(&plan)?;
     match engine {
         Engine::Batch => Ok(plan),
-        Engine::Streams => walk(plan, &[&|plan| scalar::of_node(plan, functions)], &[]),
+        Engine::Streaming => {
+            walk(plan, &[&|plan| scalar::join_scalar_subqueries(plan, functions)], &[])
+        }
     }
 }
 
@@ -82,7 +89,7 @@ fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
     let typed = |expr: Expr| {
         Ok(match StagedExpression::of(&expr) {
             Some((staged, arguments)) => {
-                Transformed::yes(staged.with_typing(typed_expression).call(arguments.to_vec()))
+                Transformed::yes(staged.with_typing(analyze_expression).call(arguments.to_vec()))
             }
             None => Transformed::no(expr),
         })
@@ -97,37 +104,39 @@ fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// Types that do not fit.
 pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
-    let plan = sizes::limited(plan)?;
-    let texts = Texts::new(context.functions)?;
+    let plan = sizes::limit_sizes(plan)?;
+    let string_casts = StringCasts::new(context.functions)?;
     let to_coarser = context.functions.udf(TO_COARSER)?;
     let equality = Equality::new(context.functions)?;
     let plan = walk(
         plan,
         &[],
         &[
-            &|expr, _| Ok(arguments::of_expr(expr)),
-            &|expr, _| Ok(chains::with_one_coalesce(expr)),
-            &|expr, schema| Ok(time_precision::of_expr(expr, schema, &to_coarser)),
-            &|expr, schema| Ok(map_keys::of_expr(expr, schema)),
-            &|expr, schema| Ok(texts.of_expr(expr, schema)),
-            &|expr, schema| equality.of_expr(expr, schema),
-            &|expr, _| Ok(in_lists::of_expr(expr)),
+            &|expr, _| Ok(arguments::fold_constant_arguments(expr)),
+            &|expr, _| Ok(chains::flatten_coalesce(expr)),
+            &|expr, schema| Ok(time_precision::floor_time_casts(expr, schema, &to_coarser)),
+            &|expr, schema| Ok(map_keys::cast_map_keys(expr, schema)),
+            &|expr, schema| Ok(string_casts.rewrite_cast(expr, schema)),
+            &|expr, schema| equality.canonicalize_expr(expr, schema),
+            &|expr, _| Ok(in_lists::split_in_lists(expr)),
         ],
     )?;
     // What a node puts around its expressions comes after what is in them.
     let plan = walk(
         plan,
-        &[&|plan| equality.of_node(plan), &|plan| wide_sums::of_node(plan, context.functions)],
+        &[&|plan| equality.canonicalize_node(plan), &|plan| {
+            wide_sums::widen_conditional_sums(plan, context.functions)
+        }],
         &[],
     )?;
-    arithmetic::checked(plan, context.functions, context.session.settings.overflow())
+    arithmetic::check_overflow(plan, context.functions, context.session.settings.overflow())
 }
 
 /// Does all of it to a plan as it is bound.
 ///
 /// # Errors
 /// Types that do not fit, constants that cannot be computed.
-pub(crate) fn typed(
+pub(crate) fn analyze(
     plan: LogicalPlan,
     engine: Engine,
     context: QueryContext<'_>,
@@ -142,7 +151,7 @@ pub(crate) fn typed(
 ///
 /// # Errors
 /// Types that do not fit.
-pub(crate) fn typed_expression(
+pub(crate) fn analyze_expression(
     expr: Expr,
     schema: DFSchema,
     context: QueryContext<'_>,
@@ -150,7 +159,7 @@ pub(crate) fn typed_expression(
     let rows = EmptyRelation { produce_one_row: false, schema: Arc::new(schema) };
     let rows = Arc::new(LogicalPlan::EmptyRelation(rows));
     let query = LogicalPlan::Projection(Projection::try_new(vec![expr], rows)?);
-    let plan = coerce(prepare(query, Engine::Streams, context.functions)?, context)?;
+    let plan = coerce(prepare(query, Engine::Streaming, context.functions)?, context)?;
     let column = Arc::clone(&plan.schema().fields()[0]);
     Ok((plan.expressions().swap_remove(0), column))
 }

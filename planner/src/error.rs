@@ -212,7 +212,7 @@ pub(crate) fn fail(error: impl std::error::Error + Send + Sync + 'static) -> Dat
 }
 
 /// Refuses an expression that would have a call of RANDOM or UUID twice, with two values.
-pub(crate) fn drawn_twice(span: Span) -> SqlError {
+pub(crate) fn nondeterministic_twice(span: Span) -> SqlError {
     unsupported(span, "RANDOM or UUID is not supported where its value is needed twice")
         .with_help("select it as a column first")
 }

@@ -6,5 +6,5 @@ pub(crate) enum Engine {
     /// DataFusion, once all rows are there.
     Batch,
     /// A job.
-    Streams,
+    Streaming,
 }

@@ -9,7 +9,7 @@ use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 use crate::catalog::{Catalog, Unreadable};
 use crate::define::Definer;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
-use crate::parse::{self, Attempt};
+use crate::parse::{self, ParseAttempt};
 use crate::session::Session;
 use crate::statement::{ObjectKind, Statement};
 
@@ -56,7 +56,7 @@ fn check_version(script: &str) -> Result<(), SqlErrors> {
 fn define(
     definer: &Definer<'_>,
     session: &mut Session,
-    attempt: &Attempt<'_>,
+    attempt: &ParseAttempt<'_>,
 ) -> Result<(), SqlErrors> {
     let parsed = attempt.parsed.as_ref().map_err(Clone::clone)?;
     match &parsed.statement {
@@ -85,7 +85,7 @@ fn created_kind(tokens: &[TokenWithSpan]) -> Option<ObjectKind> {
     })
 }
 
-fn unreadable(kind: ObjectKind, attempt: &Attempt<'_>, errors: &SqlErrors) -> Unreadable {
+fn unreadable(kind: ObjectKind, attempt: &ParseAttempt<'_>, errors: &SqlErrors) -> Unreadable {
     // Written definitions have their names in backquotes.
     let name = attempt.tokens.iter().find_map(|token| match &token.token {
         Token::Word(word) if word.quote_style.is_some() => Some(word.value.clone()),

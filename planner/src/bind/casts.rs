@@ -15,7 +15,7 @@ use crate::parse::call;
 use crate::visit::{change_expressions, visit, visit_expressions};
 
 /// Marks the casts of a query by which alone two of its columns differ.
-pub(super) fn tell_apart(query: &mut Query, functions: &Registry) {
+pub(super) fn disambiguate_casts(query: &mut Query, functions: &Registry) {
     let mut named = Named { functions, by_name: BTreeMap::new() };
     let _ = visit(query, &mut named);
     let alike = named.by_name.into_values().filter(|exprs| exprs.len() > 1);

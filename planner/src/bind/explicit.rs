@@ -16,7 +16,7 @@ use crate::visit::{change_expressions, visit_expressions, visit_mut};
 /// Writes RANGE UNBOUNDED PRECEDING behind each ORDER BY. DataFusion makes it ROWS where it takes a
 /// column for a key, as it does above UNNEST, and rows that are equal would not count together.
 /// Writes arrays in UNNEST as calls: between brackets it knows no columns of the tables before.
-pub(super) fn write_out(query: &mut Query) {
+pub(super) fn make_explicit(query: &mut Query) {
     let ControlFlow::Continue(()) = visit_mut(query, &mut Explicit);
 }
 

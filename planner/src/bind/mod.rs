@@ -55,7 +55,7 @@ use crate::visit::check_cancelled;
 /// # Errors
 /// What DataFusion or the windowing tables complain about.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
-    changelog::fire_once(Binder::new(context).query(query)?, context.functions)
+    changelog::window_changelog_lines(Binder::new(context).query(query)?, context.functions)
 }
 
 /// Binds a query that goes on with the cluster's logs as they grow, where it reads them.
@@ -64,7 +64,7 @@ pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<Log
 /// As [`bind_query`].
 pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
     let binder = Binder { follows: true, ..Binder::new(context) };
-    changelog::fire_once(binder.query(query)?, context.functions)
+    changelog::window_changelog_lines(binder.query(query)?, context.functions)
 }
 
 /// Binds a view.
@@ -72,7 +72,7 @@ pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result
 /// # Errors
 /// What is wrong with it, as a [`ViewError`] since its text is elsewhere.
 pub(crate) fn bind_view(context: QueryContext<'_>, view: &ViewDefinition) -> Result<LogicalPlan> {
-    changelog::fire_once(Binder::new(context).view_plan(view)?, context.functions)
+    changelog::window_changelog_lines(Binder::new(context).view_plan(view)?, context.functions)
 }
 
 /// Binds an expression over columns as those of a table are bound.
@@ -134,8 +134,8 @@ impl<'a> Binder<'a> {
         }
         let mut query = query.clone();
         group_window::rewrite(&mut query)?;
-        explicit::write_out(&mut query);
-        casts::tell_apart(&mut query, self.context.functions);
+        explicit::make_explicit(&mut query);
+        casts::disambiguate_casts(&mut query, self.context.functions);
         state_ttl::mark_tables(&mut query);
         self.staged.stage(self.context, &mut query);
         let statement = Statement::Query(Box::new(query));

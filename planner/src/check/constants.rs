@@ -21,7 +21,7 @@ use crate::error::{SqlError, SqlErrorCode, fail};
 
 /// Computes what is constant and could not be folded. What CASE, AND, OR and COALESCE may never
 /// get to is left alone.
-pub(crate) fn constants(expr: &Expr) -> Result<()> {
+pub(crate) fn compute_constants(expr: &Expr) -> Result<()> {
     expr.apply(|part| {
         if is_lazy(part) {
             return Ok(TreeNodeRecursion::Jump);
@@ -76,7 +76,7 @@ const WITH_OPTIONS: &[(&str, usize)] = &[
 ];
 
 /// Calls functions whose options are constants with some value in place of the columns.
-pub(crate) fn options_of_functions(expr: &Expr, schema: &DFSchema) -> Result<()> {
+pub(crate) fn check_function_options(expr: &Expr, schema: &DFSchema) -> Result<()> {
     expr.apply(|part| {
         if is_lazy(part) {
             return Ok(TreeNodeRecursion::Jump);
@@ -112,7 +112,7 @@ fn harmless(function: &str, data_type: &DataType) -> Result<ScalarValue> {
 }
 
 /// Creates every aggregate function, which is where they look at their constants.
-pub(crate) fn constants_of_aggregates(plan: &LogicalPlan) -> Result<()> {
+pub(crate) fn check_aggregate_constants(plan: &LogicalPlan) -> Result<()> {
     let (props, planning) = (ExecutionProps::new(), PhysicalPlanningContext::default());
     plan.apply_with_subqueries(|node| {
         let LogicalPlan::Aggregate(Aggregate { input, aggr_expr, .. }) = node else {
@@ -133,10 +133,10 @@ pub(crate) fn constants_of_aggregates(plan: &LogicalPlan) -> Result<()> {
 }
 
 /// Functions that make a text as long as their second argument says.
-pub(crate) const MAKES_TEXT: &[&str] = &["lpad", "repeat", "rpad"];
+pub(crate) const STRING_GENERATORS: &[&str] = &["lpad", "repeat", "rpad"];
 
 /// Refuses texts that are too long to be made, which would be tried while planning already.
-pub(crate) fn made_text(name: &str, args: &[Expr]) -> Result<()> {
+pub(crate) fn check_generated_length(name: &str, args: &[Expr]) -> Result<()> {
     let [text, length, ..] = args else { return Ok(()) };
     let number = constant_value(length).filter(|value| value.data_type().is_integer());
     let Some(times) = number.and_then(|value| value.to_string().parse::<i128>().ok()) else {
@@ -156,7 +156,7 @@ pub(crate) fn made_text(name: &str, args: &[Expr]) -> Result<()> {
 
 /// Functions over rows with an argument that is the same number for all of them: its place, and
 /// what it may be.
-const NUMBERS_OF_ROWS: &[(&str, usize, Takes)] = &[
+const ROW_COUNT_ARGUMENTS: &[(&str, usize, Takes)] = &[
     ("nth_value", 1, Takes::OtherThanZero),
     ("ntile", 0, Takes::Positive),
     ("lag", 1, Takes::Any),
@@ -172,8 +172,9 @@ enum Takes {
 
 /// Refuses numbers of rows that no row has, where DataFusion would fail on the first one or answer
 /// with nulls.
-pub(crate) fn numbers_of_rows(name: &str, args: &[Expr]) -> Result<()> {
-    let Some((_, place, takes)) = NUMBERS_OF_ROWS.iter().find(|(known, ..)| *known == name) else {
+pub(crate) fn check_row_count_argument(name: &str, args: &[Expr]) -> Result<()> {
+    let Some((_, place, takes)) = ROW_COUNT_ARGUMENTS.iter().find(|(known, ..)| *known == name)
+    else {
         return Ok(());
     };
     let Some(argument) = args.get(*place) else { return Ok(()) };

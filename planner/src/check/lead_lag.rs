@@ -15,7 +15,7 @@ use crate::error::{SqlError, SqlErrorCode, fail};
 ///
 /// # Errors
 /// `Type`
-pub(crate) fn default_value(name: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
+pub(crate) fn check_default(name: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     let [value, _, default] = args else { return Ok(()) };
     if !matches!(name, "lead" | "lag") {
         return Ok(());

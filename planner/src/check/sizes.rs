@@ -80,7 +80,7 @@ fn is_concatenation(expr: &Expr) -> bool {
 ///
 /// # Errors
 /// `Unsupported` if its constants are too large.
-pub(crate) fn limited(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn limit_sizes(plan: LogicalPlan) -> Result<LogicalPlan> {
     let builds = |expr: &Expr| is_concatenation(expr) || is_generator(expr);
     if !has_expression(&plan, builds)? {
         return Ok(plan);

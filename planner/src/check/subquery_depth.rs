@@ -16,7 +16,9 @@ const VISITS_MAX: usize = 500_000;
 ///
 /// # Errors
 /// `Unsupported`, naming the limit.
-pub(crate) fn checked(node: Transformed<LogicalPlan>) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn check_subquery_depth(
+    node: Transformed<LogicalPlan>,
+) -> Result<Transformed<LogicalPlan>> {
     if subquery_visits(&node.data) <= VISITS_MAX {
         return Ok(node);
     }

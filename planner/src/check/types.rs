@@ -19,10 +19,10 @@ use rainstorm_engine::wording::type_sql;
 use sqlparser::tokenizer::Span;
 
 use super::constants::{
-    MAKES_TEXT, constants as compute_constants, constants_of_aggregates, made_text,
-    numbers_of_rows, options_of_functions,
+    STRING_GENERATORS, check_aggregate_constants, check_function_options, check_generated_length,
+    check_row_count_argument, compute_constants,
 };
-use super::lead_lag::default_value;
+use super::lead_lag::check_default;
 use crate::error::{SqlError, SqlErrorCode, fail, span_from};
 use crate::inspect::comparison::compares;
 use crate::options::options;
@@ -32,7 +32,9 @@ use crate::options::options;
 /// # Errors
 /// The first type that does not fit.
 pub(crate) fn check_types(plan: &LogicalPlan) -> Result<()> {
-    each_expression(plan, |expr, schema| expr.apply(|part| of_expression(part, schema)).map(drop))
+    each_expression(plan, |expr, schema| {
+        expr.apply(|part| check_expression(part, schema)).map(drop)
+    })
 }
 
 /// Computes the constants of a coerced plan, so that what would fail on every row fails now.
@@ -47,9 +49,9 @@ pub(crate) fn check_constants(plan: &LogicalPlan) -> Result<()> {
     let simplified = simplify.optimize(plan.clone(), &context, |_, _| {})?;
     each_expression(&simplified, |expr, schema| {
         compute_constants(expr)?;
-        options_of_functions(expr, schema)
+        check_function_options(expr, schema)
     })?;
-    constants_of_aggregates(&simplified)
+    check_aggregate_constants(&simplified)
 }
 
 fn each_expression(
@@ -66,55 +68,55 @@ fn each_expression(
     .map(drop)
 }
 
-fn of_expression(expr: &Expr, schema: &DFSchema) -> Result<TreeNodeRecursion> {
+fn check_expression(expr: &Expr, schema: &DFSchema) -> Result<TreeNodeRecursion> {
     match expr {
         Expr::Case(case) => {
             for (when, _) in &case.when_then_expr {
                 match &case.expr {
-                    Some(operand) => comparable(operand, Operator::Eq, when, schema)?,
-                    None => is_condition(when, schema, "WHEN")?,
+                    Some(operand) => check_comparable(operand, Operator::Eq, when, schema)?,
+                    None => check_predicate(when, schema, "WHEN")?,
                 }
             }
         }
         Expr::AggregateFunction(call) => {
             if let Some(filter) = &call.params.filter {
-                is_condition(filter, schema, "FILTER")?;
+                check_predicate(filter, schema, "FILTER")?;
             }
-            numbers_of_rows(call.func.name(), &call.params.args)?;
-            has_order(call.func.name(), &call.params.args, schema)?;
+            check_row_count_argument(call.func.name(), &call.params.args)?;
+            check_orderable(call.func.name(), &call.params.args, schema)?;
         }
         Expr::WindowFunction(call) => {
-            numbers_of_rows(call.fun.name(), &call.params.args)?;
-            default_value(call.fun.name(), &call.params.args, schema)?;
-            has_order(call.fun.name(), &call.params.args, schema)?;
+            check_row_count_argument(call.fun.name(), &call.params.args)?;
+            check_default(call.fun.name(), &call.params.args, schema)?;
+            check_orderable(call.fun.name(), &call.params.args, schema)?;
         }
         Expr::BinaryExpr(BinaryExpr { left, op, right }) if compares(*op) => {
-            comparable(left, *op, right, schema)?;
+            check_comparable(left, *op, right, schema)?;
         }
         Expr::InList(list) => {
             for value in &list.list {
-                comparable(&list.expr, Operator::Eq, value, schema)?;
+                check_comparable(&list.expr, Operator::Eq, value, schema)?;
             }
         }
         Expr::InSubquery(InSubquery { expr, subquery, .. }) => {
             let found = subquery.subquery.schema().field(0).data_type();
-            comparable_types(expr, &expr.get_type(schema)?, Operator::Eq, None, found)?;
+            check_comparable_types(expr, &expr.get_type(schema)?, Operator::Eq, None, found)?;
         }
         Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) => {
-            of_cast(expr, field.data_type(), schema)?;
+            check_cast(expr, field.data_type(), schema)?;
         }
-        Expr::ScalarFunction(call) if MAKES_TEXT.contains(&call.func.name()) => {
-            made_text(call.func.name(), &call.args)?;
+        Expr::ScalarFunction(call) if STRING_GENERATORS.contains(&call.func.name()) => {
+            check_generated_length(call.func.name(), &call.args)?;
         }
         Expr::ScalarFunction(call) if MAP_ELEMENTS.contains(&call.func.name()) => {
             if let [map, key, ..] = call.args.as_slice() {
-                is_key(map, key, schema)?;
+                check_map_key(map, key, schema)?;
             }
         }
         Expr::ScalarFunction(call) if ALIKE.contains(&call.func.name()) => {
-            alike(&call.func.name().to_uppercase(), &call.args, schema)?;
+            check_argument_types(&call.func.name().to_uppercase(), &call.args, schema)?;
         }
-        Expr::Negative(operand) => is_negated(operand, schema)?,
+        Expr::Negative(operand) => check_negation(operand, schema)?,
         Expr::ScalarFunction(call) if call.func.name() == "date_bin" => {
             let origin = call.args.get(2);
             if let Some(origin) = origin.filter(|origin| !origin.column_refs().is_empty()) {
@@ -123,15 +125,15 @@ fn of_expression(expr: &Expr, schema: &DFSchema) -> Result<TreeNodeRecursion> {
             }
         }
         Expr::Between(Between { expr, low, high, .. }) => {
-            comparable(expr, Operator::GtEq, low, schema)?;
-            comparable(expr, Operator::LtEq, high, schema)?;
+            check_comparable(expr, Operator::GtEq, low, schema)?;
+            check_comparable(expr, Operator::LtEq, high, schema)?;
         }
         _ => {}
     }
     Ok(TreeNodeRecursion::Continue)
 }
 
-fn of_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
+fn check_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     let from = &expr.get_type(schema)?;
     if let DataType::Timestamp(_, Some(zone)) = to
         && zone.parse::<Tz>().is_err()
@@ -147,7 +149,7 @@ fn of_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     if !can_cast_types(from, to) || !same_shape(from, to) {
         return Err(fail(refused()));
     }
-    if is_ambiguous(from, to) {
+    if is_ambiguous_cast(from, to) {
         let help = "of seconds since 1970 TO_TIMESTAMP makes a TIMESTAMP";
         return Err(fail(refused().with_help(help)));
     }
@@ -176,14 +178,15 @@ pub(crate) fn same_shape(from: &DataType, to: &DataType) -> bool {
 }
 
 /// Tells whether a number is to become a time: it does not say since when it counts, nor what.
-pub(crate) fn is_ambiguous(from: &DataType, to: &DataType) -> bool {
+pub(crate) fn is_ambiguous_cast(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
-        (DataType::Struct(from), DataType::Struct(to)) => {
-            from.iter().zip(to).any(|(from, to)| is_ambiguous(from.data_type(), to.data_type()))
-        }
+        (DataType::Struct(from), DataType::Struct(to)) => from
+            .iter()
+            .zip(to)
+            .any(|(from, to)| is_ambiguous_cast(from.data_type(), to.data_type())),
         (DataType::List(from), DataType::List(to))
         | (DataType::Map(from, _), DataType::Map(to, _)) => {
-            is_ambiguous(from.data_type(), to.data_type())
+            is_ambiguous_cast(from.data_type(), to.data_type())
         }
         (from, DataType::Timestamp(..) | DataType::Date32 | DataType::Time64(_)) => {
             from.is_numeric()
@@ -197,7 +200,7 @@ pub(crate) fn is_ambiguous(from: &DataType, to: &DataType) -> bool {
 ///
 /// # Errors
 /// `Type`, where the columns differ first.
-pub(crate) fn alike_columns(operation: &str, queries: &[&LogicalPlan]) -> Result<()> {
+pub(crate) fn check_set_operation_columns(operation: &str, queries: &[&LogicalPlan]) -> Result<()> {
     let Some((first, others)) = queries.split_first() else { return Ok(()) };
     for other in others {
         let columns = first.schema().fields().iter().zip(other.schema().fields());
@@ -226,7 +229,7 @@ pub(crate) fn alike_columns(operation: &str, queries: &[&LogicalPlan]) -> Result
 }
 
 /// Refuses the least and the greatest of values that have no order, or are nested twice.
-fn has_order(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
+fn check_orderable(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     let [argument, ..] = args else { return Ok(()) };
     if !matches!(function, "min" | "max") {
         return Ok(());
@@ -245,7 +248,7 @@ fn has_order(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     Err(fail(error.with_help("take it of a field or an element")))
 }
 
-fn is_negated(operand: &Expr, schema: &DFSchema) -> Result<()> {
+fn check_negation(operand: &Expr, schema: &DFSchema) -> Result<()> {
     let found = operand.get_type(schema)?;
     if found.is_numeric() || found.is_null() || matches!(found, DataType::Interval(_)) {
         return Ok(());
@@ -254,7 +257,7 @@ fn is_negated(operand: &Expr, schema: &DFSchema) -> Result<()> {
     Err(fail(SqlError::at(SqlErrorCode::Type, span_of(operand), message)))
 }
 
-fn is_condition(expr: &Expr, schema: &DFSchema, clause: &str) -> Result<()> {
+fn check_predicate(expr: &Expr, schema: &DFSchema, clause: &str) -> Result<()> {
     match expr.get_type(schema)? {
         DataType::Boolean | DataType::Null => Ok(()),
         other => {
@@ -267,16 +270,16 @@ fn is_condition(expr: &Expr, schema: &DFSchema, clause: &str) -> Result<()> {
 /// DataFusion compares a text with a number by reading the text as one, row by row, and fails on
 /// the first that is none. A literal is read when the query is planned; for others that is asked
 /// for with CAST.
-fn comparable(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Result<()> {
+fn check_comparable(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Result<()> {
     if matches!(left, Expr::Literal(..)) && matches!(right, Expr::Literal(..)) {
         return Ok(());
     }
     let (left_type, right_type) = (left.get_type(schema)?, right.get_type(schema)?);
-    comparable_types(left, &left_type, op, Some(right), &right_type)
+    check_comparable_types(left, &left_type, op, Some(right), &right_type)
 }
 
 /// The same of types; the right side of IN is a query and no expression.
-fn comparable_types(
+fn check_comparable_types(
     left: &Expr,
     left_type: &DataType,
     op: Operator,
@@ -313,7 +316,7 @@ fn is_days(data_type: &DataType) -> bool {
 const MAP_ELEMENTS: &[&str] = &["get_field", "map_extract"];
 
 /// DataFusion looks a key of another type up as a text, and finds nothing.
-fn is_key(map: &Expr, key: &Expr, schema: &DFSchema) -> Result<()> {
+fn check_map_key(map: &Expr, key: &Expr, schema: &DFSchema) -> Result<()> {
     let DataType::Map(entries, _) = map.get_type(schema)? else { return Ok(()) };
     let DataType::Struct(pair) = entries.data_type() else { return Ok(()) };
     let (wanted, found) = (pair[0].data_type(), key.get_type(schema)?);
@@ -329,7 +332,7 @@ const ALIKE: &[&str] = &["coalesce", "greatest", "least", "nullif", "nvl"];
 
 /// Refuses texts beside numbers: DataFusion would read the texts as numbers, row by row. Literals
 /// are read when the query is planned.
-fn alike(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
+fn check_argument_types(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     let types = args.iter().map(|arg| arg.get_type(schema)).collect::<Result<Vec<_>>>()?;
     let Some(number) = types.iter().find(|data_type| data_type.is_numeric()) else {
         return Ok(());

@@ -15,7 +15,7 @@ use crate::check::constants::constant_value;
 
 /// Computes the arguments of a call that are constants. What fails stays as it is, and is complained
 /// about where that is known not to be in a branch that is never taken.
-pub(crate) fn of_expr(mut expr: Expr) -> Transformed<Expr> {
+pub(crate) fn fold_constant_arguments(mut expr: Expr) -> Transformed<Expr> {
     let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
     let mut changed = false;
     for argument in &mut call.args {
@@ -31,7 +31,10 @@ pub(crate) fn of_expr(mut expr: Expr) -> Transformed<Expr> {
 
 /// Gives the decimal that is rounded to a whole number another digit: CEIL(99.5) has three of them,
 /// and DataFusion's result is of the type of its argument.
-pub(crate) fn with_room(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+pub(crate) fn widen_rounded_decimals(
+    mut expr: Expr,
+    schema: &DFSchema,
+) -> Result<Transformed<Expr>> {
     let Expr::ScalarFunction(call) = &mut expr else { return Ok(Transformed::no(expr)) };
     let ("ceil" | "floor", [argument]) = (call.func.name(), call.args.as_mut_slice()) else {
         return Ok(Transformed::no(expr));

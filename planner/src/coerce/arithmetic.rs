@@ -19,7 +19,7 @@ use rainstorm_engine::function::{
 };
 
 use super::type_hints::is_link;
-use crate::normalize::chains::as_trees;
+use crate::normalize::chains::balance_chains;
 use crate::settings::Overflow;
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
@@ -29,7 +29,7 @@ use crate::walk::each_expression;
 ///
 /// # Errors
 /// Expressions that have no type.
-pub(crate) fn checked(
+pub(crate) fn check_overflow(
     plan: LogicalPlan,
     functions: &Registry,
     overflow: Overflow,
@@ -37,7 +37,7 @@ pub(crate) fn checked(
     let rewritten = plan.rewrite_up(|plan| {
         each_expression(plan, |expr, schema| {
             let walked = Walk { functions, schema, overflow }.expr(expr)?.0;
-            walked.transform_data(as_trees)
+            walked.transform_data(balance_chains)
         })
     })?;
     Ok(rewritten.data)
@@ -47,7 +47,7 @@ pub(crate) fn checked(
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn as_written(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn restore_operators(plan: LogicalPlan) -> Result<LogicalPlan> {
     let written = plan.map_expressions(|expr| {
         expr.rewrite_up(|expr| {
             let Expr::ScalarFunction(call) = &expr else { return Ok(Transformed::no(expr)) };

@@ -22,7 +22,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::function::{Registry, renamed};
 
-use super::row_casts::by_position;
+use super::row_casts::cast_by_position;
 use crate::check::types::same_shape;
 use crate::inspect::comparison::compared;
 use crate::inspect::free_name;
@@ -31,7 +31,7 @@ use crate::inspect::free_name;
 const TYPES_OF_THEIR_OWN: &[&str] = &["concat", "concat_ws", "named_struct", "struct"];
 
 /// Returns the types to give to what stands side by side, where DataFusion should not find them.
-pub(crate) fn agreed(types: &[DataType]) -> Option<Vec<DataType>> {
+pub(crate) fn unified_types(types: &[DataType]) -> Option<Vec<DataType>> {
     let has = |is: fn(&DataType) -> bool| types.iter().any(is);
     let has_doubles = has(DataType::is_floating) && has(DataType::is_decimal);
     let times = types.iter().filter(|data_type| matches!(data_type, DataType::Timestamp(..)));
@@ -53,7 +53,7 @@ pub(crate) fn agreed(types: &[DataType]) -> Option<Vec<DataType>> {
 
 /// Returns the types to give to what is compared. Decimals with more digits between them than a
 /// DECIMAL has are compared as ones of up to 76, which no value has: each of them fits.
-fn compared_as(types: &[DataType]) -> Option<Vec<DataType>> {
+fn comparison_types(types: &[DataType]) -> Option<Vec<DataType>> {
     let exact = || {
         let numbers = types.iter().filter(|data_type| !data_type.is_null());
         let digits = numbers.map(digits).collect::<Option<Vec<_>>>()?;
@@ -63,13 +63,13 @@ fn compared_as(types: &[DataType]) -> Option<Vec<DataType>> {
             .then(|| vec![DataType::Decimal256(whole + scale, scale as i8); types.len()])
     };
     let has_decimals = types.iter().any(DataType::is_decimal);
-    has_decimals.then(exact).flatten().or_else(|| agreed(types))
+    has_decimals.then(exact).flatten().or_else(|| unified_types(types))
 }
 
 /// Returns the one type to give to the results of a CASE. Until it has been coerced its type is that of
 /// the first of them, and that is what queries in it take its columns to be.
-fn of_results(types: &[DataType]) -> Option<Vec<DataType>> {
-    let agreed = agreed(types);
+fn case_result_types(types: &[DataType]) -> Option<Vec<DataType>> {
+    let agreed = unified_types(types);
     let now = agreed.as_deref().unwrap_or(types);
     let common = match now.split_last() {
         Some((last, others)) if others.iter().any(|other| other != last) => {
@@ -100,10 +100,13 @@ pub(crate) fn digits(data_type: &DataType) -> Option<(u8, u8)> {
 ///
 /// # Errors
 /// Plans that are wrong otherwise.
-pub(crate) fn of_node(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn unify_key_and_values_types(
+    plan: LogicalPlan,
+    functions: &Registry,
+) -> Result<Transformed<LogicalPlan>> {
     match plan {
-        LogicalPlan::Values(values) => of_values(values, functions),
-        LogicalPlan::Join(join) => of_keys(join, functions),
+        LogicalPlan::Values(values) => unify_values(values, functions),
+        LogicalPlan::Join(join) => unify_join_keys(join, functions),
         other => Ok(Transformed::no(other)),
     }
 }
@@ -112,20 +115,20 @@ pub(crate) fn of_node(plan: LogicalPlan, functions: &Registry) -> Result<Transfo
 ///
 /// # Errors
 /// Types that no value has.
-pub(crate) fn of_expr(
+pub(crate) fn unify_operand_types(
     mut expr: Expr,
     schema: &DFSchema,
     functions: &Registry,
 ) -> Result<Transformed<Expr>> {
-    let mut changed = texts_as_times(compared(&mut expr), schema);
+    let mut changed = parse_timestamp_literals(compared(&mut expr), schema);
     each_group(&mut expr, |group, common| {
-        changed |= agree(group, common, schema, functions)?;
+        changed |= unify(group, common, schema, functions)?;
         Ok(())
     })?;
     if let Expr::InSubquery(InSubquery { expr, subquery, .. })
     | Expr::SetComparison(SetComparison { expr, subquery, .. }) = &mut expr
     {
-        changed |= agree_with_query(expr, subquery, schema, functions)?;
+        changed |= unify_with_subquery(expr, subquery, schema, functions)?;
     }
     Ok(Transformed::new_transformed(expr, changed))
 }
@@ -138,17 +141,17 @@ fn each_group(
     expr: &mut Expr,
     mut visit: impl FnMut(Vec<&mut Expr>, Common) -> Result<()>,
 ) -> Result<()> {
-    visit(compared(expr), compared_as)?;
+    visit(compared(expr), comparison_types)?;
     match expr {
         Expr::Case(case) => {
             let thens = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
-            visit(thens.chain(case.else_expr.as_deref_mut()).collect(), of_results)
+            visit(thens.chain(case.else_expr.as_deref_mut()).collect(), case_result_types)
         }
         Expr::ScalarFunction(call) if !TYPES_OF_THEIR_OWN.contains(&call.func.name()) => {
-            visit(call.args.iter_mut().collect(), agreed)
+            visit(call.args.iter_mut().collect(), unified_types)
         }
         Expr::BinaryExpr(BinaryExpr { left, op: Operator::Minus, right }) => {
-            visit(vec![left, right], agreed)
+            visit(vec![left, right], unified_types)
         }
         _ => Ok(()),
     }
@@ -156,7 +159,7 @@ fn each_group(
 
 /// Makes texts that are compared with times such times: DataFusion makes both times of nanoseconds, which end
 /// in 2262. Tells whether there are any.
-fn texts_as_times(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let time = parts.iter().find_map(|part| match part.get_type(schema) {
         Ok(time @ DataType::Timestamp(..)) => Some(time),
         _ => None,
@@ -183,7 +186,7 @@ fn texts_as_times(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> bool {
 }
 
 /// Makes the parts of a group go together, and tells whether they did not.
-fn agree(
+fn unify(
     group: Vec<&mut Expr>,
     common: Common,
     schema: &DFSchema,
@@ -218,11 +221,11 @@ pub(crate) fn converted(
     {
         return Ok(Expr::Literal(value, metadata.clone()));
     }
-    by_position(expr, from, to, functions)
+    cast_by_position(expr, from, to, functions)
 }
 
 /// Makes what is looked for and what a query returns go together, and tells whether they did not.
-fn agree_with_query(
+fn unify_with_subquery(
     value: &mut Expr,
     query: &mut Subquery,
     schema: &DFSchema,
@@ -230,7 +233,7 @@ fn agree_with_query(
 ) -> Result<bool> {
     let Ok(own) = value.get_type(schema) else { return Ok(false) };
     let types = [own, query.subquery.schema().field(0).data_type().clone()];
-    let mut agreed = compared_as(&types).unwrap_or_else(|| types.to_vec());
+    let mut agreed = comparison_types(&types).unwrap_or_else(|| types.to_vec());
     // Other casts are DataFusion's, and refused where nothing can be compared.
     if agreed.iter().all(DataType::is_numeric)
         && let Some(common) = comparison_coercion(&agreed[0], &agreed[1])
@@ -272,11 +275,11 @@ fn with_column(
     Projection::try_new(vec![column], Arc::clone(input)).map(LogicalPlan::Projection)
 }
 
-fn of_keys(mut join: Join, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+fn unify_join_keys(mut join: Join, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
     let mut changed = false;
     for (left, right) in &mut join.on {
         let types = [left.get_type(join.left.schema())?, right.get_type(join.right.schema())?];
-        if let Some(agreed) = compared_as(&types) {
+        if let Some(agreed) = comparison_types(&types) {
             *left = converted(std::mem::take(left), &types[0], &agreed[0], functions)?;
             *right = converted(std::mem::take(right), &types[1], &agreed[1], functions)?;
             changed = true;
@@ -287,7 +290,7 @@ fn of_keys(mut join: Join, functions: &Registry) -> Result<Transformed<LogicalPl
 
 /// Undoes the casts that DataFusion has put around the values of a column, where they are not to
 /// their common type.
-fn of_values(values: Values, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+fn unify_values(values: Values, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
     let empty = DFSchema::empty();
     let mut rows = values.values.clone();
     let mut changed = false;
@@ -301,7 +304,7 @@ fn of_values(values: Values, functions: &Registry) -> Result<Transformed<Logical
             expr => expr.clone(),
         };
         let mut column: Vec<Expr> = values.values.iter().map(|row| written(&row[index])).collect();
-        if agree(column.iter_mut().collect(), agreed, &empty, functions)? {
+        if unify(column.iter_mut().collect(), unified_types, &empty, functions)? {
             changed = true;
             for (row, expr) in rows.iter_mut().zip(column) {
                 row[index] = expr;

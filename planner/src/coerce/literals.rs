@@ -17,7 +17,7 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// Rows of VALUES whose types have nothing in common.
-pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> {
     let typed = plan.rewrite_up(|node| match node {
         // Numbers of rows are looked at as they are.
         LogicalPlan::Limit(_) => Ok(Transformed::no(node)),
@@ -37,7 +37,7 @@ pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
             let preserver = NamePreserver::new(&node);
             let named = |expr: Expr| {
                 let name = preserver.save(&expr);
-                Ok(of_expr(expr)?.update_data(|expr| name.restore(expr)))
+                Ok(narrow_literals(expr)?.update_data(|expr| name.restore(expr)))
             };
             let node = node.map_expressions(|expr| match expr {
                 // Each of its parts is a column.
@@ -81,7 +81,7 @@ fn with_groupings(node: LogicalPlan) -> Result<LogicalPlan> {
 /// Rows whose types have nothing in common.
 fn with_literals(rows: Vec<Vec<Expr>>, schema: &DFSchema) -> Result<LogicalPlan> {
     let row = |row: Vec<Expr>| {
-        let typed = row.into_iter().map(|expr| Ok(of_expr(expr)?.data));
+        let typed = row.into_iter().map(|expr| Ok(narrow_literals(expr)?.data));
         typed.collect::<Result<Vec<_>>>()
     };
     let rows = rows.into_iter().map(row).collect::<Result<Vec<_>>>()?;
@@ -111,7 +111,7 @@ fn written((value, column): (&Expr, &DataType)) -> Expr {
     }
 }
 
-fn of_expr(expr: Expr) -> Result<Transformed<Expr>> {
+fn narrow_literals(expr: Expr) -> Result<Transformed<Expr>> {
     expr.rewrite_up(|mut expr| {
         Ok(match &mut expr {
             // It takes no other whole number.

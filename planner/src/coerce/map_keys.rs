@@ -9,7 +9,7 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, ExprSchemable};
 
 /// Rewrites `map['key']`, also where more follows: `map['key'].field`.
-pub(crate) fn of_expr(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+pub(crate) fn cast_map_keys(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
     let Some((base, names)) = call.args.split_first_mut() else {
         return Transformed::no(expr);

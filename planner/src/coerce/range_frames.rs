@@ -35,7 +35,10 @@ use crate::stream::unaliased;
 /// # Errors
 /// `Type`, where a frame's distances are none of what it is sorted by; `Unsupported`, where rows
 /// or arrays of intervals are compared.
-pub(crate) fn of_node(plan: LogicalPlan, equality: &Equality) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn coerce_range_frames(
+    plan: LogicalPlan,
+    equality: &Equality,
+) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Window(window) = plan else { return Ok(Transformed::no(plan)) };
     let preserver = NamePreserver::new_for_projection();
     let mut changed = false;
@@ -111,7 +114,7 @@ fn of_call(
     let is_range = params.window_frame.units == WindowFrameUnits::Range;
     let reaches = is_range && distances(&mut params.window_frame).next().is_some();
     if reaches {
-        of_reach(params, schema)?;
+        coerce_range_offsets(params, schema)?;
     }
     changed |= is_range;
     for key in &mut params.order_by {
@@ -125,19 +128,19 @@ fn of_call(
 }
 
 /// Makes the key and the distances of a RANGE be of types that go together.
-fn of_reach(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> {
+fn coerce_range_offsets(params: &mut WindowFunctionParams, schema: &DFSchema) -> Result<()> {
     let [sort] = params.order_by.as_mut_slice() else {
         return internal_err!("a RANGE with distances has {} keys", params.order_by.len());
     };
     let frame = &mut params.window_frame;
     let read = distances(frame).map(|(value, _)| Distance::of(value));
     let read = read.collect::<Result<Vec<_>>>()?;
-    let reach = Reach::of(&sort.expr, schema, read.iter().any(Distance::has_months))?;
+    let reach = RangeKey::of(&sort.expr, schema, read.iter().any(Distance::has_months))?;
     for ((value, rounding), distance) in distances(frame).zip(&read) {
         *value = reach.distance(distance, rounding, &sort.expr)?;
     }
     // Months are as long as the row has it, and their frames are found otherwise.
-    if !matches!(reach, Reach::Calendar(..)) && is_reversed(frame) {
+    if !matches!(reach, RangeKey::Calendar(..)) && is_reversed(frame) {
         let message = "a RANGE that may end before it starts is not supported";
         let help = "give its ends no finer than what is sorted by";
         return Err(fail(unsupported(span_of(&sort.expr), message).with_help(help)));
@@ -193,7 +196,7 @@ fn is_reversed(frame: &WindowFrame) -> bool {
 }
 
 /// How a RANGE with distances sorts.
-enum Reach {
+enum RangeKey {
     /// By whole numbers and decimals: digits in all, and after the point.
     Exact(u8, i8),
     Double,
@@ -205,7 +208,7 @@ enum Reach {
     Length,
 }
 
-impl Reach {
+impl RangeKey {
     fn of(key: &Expr, schema: &DFSchema, has_months: bool) -> Result<Self> {
         let data_type = key.get_type(schema)?;
         if let Some((whole, scale)) = digits(&data_type) {

@@ -12,7 +12,7 @@ use rainstorm_engine::function::{RENAME_FIELDS, Registry, TO_COARSER, gets_coars
 ///
 /// # Errors
 /// Expressions that have no type.
-pub(crate) fn of_expr(
+pub(crate) fn cast_rows_by_position(
     expr: Expr,
     schema: &DFSchema,
     functions: &Registry,
@@ -24,7 +24,7 @@ pub(crate) fn of_expr(
             if renamed(&from, &to) == from {
                 return Ok(Transformed::no(Expr::Cast(cast)));
             }
-            by_position(*cast.expr, &from, &to, functions).map(Transformed::yes)
+            cast_by_position(*cast.expr, &from, &to, functions).map(Transformed::yes)
         }
         expr => Ok(Transformed::no(expr)),
     }
@@ -34,13 +34,13 @@ pub(crate) fn of_expr(
 ///
 /// # Errors
 /// Types that no value has.
-pub(crate) fn by_position(
+pub(crate) fn cast_by_position(
     expr: Expr,
     from: &DataType,
     to: &DataType,
     functions: &Registry,
 ) -> Result<Expr> {
-    let expr = renamed_to(expr, from, to, functions)?;
+    let expr = rename_fields(expr, from, to, functions)?;
     if gets_coarser(from, to) {
         let wanted = Expr::Literal(ScalarValue::try_from(to)?, None);
         return Ok(functions.udf(TO_COARSER)?.call(vec![expr, wanted]));
@@ -52,7 +52,7 @@ pub(crate) fn by_position(
 ///
 /// # Errors
 /// Types that no value has.
-pub(crate) fn renamed_to(
+pub(crate) fn rename_fields(
     expr: Expr,
     from: &DataType,
     to: &DataType,

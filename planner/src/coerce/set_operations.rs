@@ -21,8 +21,8 @@ use datafusion::optimizer::analyzer::type_coercion::coerce_union_schema;
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::Span;
 
-use super::common_type::{agreed, converted};
-use crate::check::types::alike_columns;
+use super::common_type::{converted, unified_types};
+use crate::check::types::check_set_operation_columns;
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
 
@@ -40,7 +40,7 @@ fn word(join: &Join) -> Option<&'static str> {
 ///
 /// # Errors
 /// Columns that have no common type, or a type whose values are not compared.
-pub(crate) fn common_types(
+pub(crate) fn unify_set_operation_types(
     plan: LogicalPlan,
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {
@@ -53,7 +53,7 @@ pub(crate) fn common_types(
 
 fn of_union(union: Union, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
     let queries: Vec<&LogicalPlan> = union.inputs.iter().map(AsRef::as_ref).collect();
-    alike_columns("UNION", &queries)?;
+    check_set_operation_columns("UNION", &queries)?;
     let Some(types) = union_types(&queries) else {
         // What has nothing in common is told where types are coerced.
         return Ok(Transformed::no(LogicalPlan::Union(union)));
@@ -88,7 +88,8 @@ fn union_types(queries: &[&LogicalPlan]) -> Option<Vec<DataType>> {
 /// Returns the type of a UNION's column.
 fn common_type(left: &DataType, right: &DataType) -> Option<DataType> {
     let types = [left.clone(), right.clone()];
-    let [left, right] = agreed(&types).and_then(|types| types.try_into().ok()).unwrap_or(types);
+    let [left, right] =
+        unified_types(&types).and_then(|types| types.try_into().ok()).unwrap_or(types);
     type_union_coercion(&left, &right)
 }
 
@@ -96,7 +97,7 @@ fn of_join(join: Join, functions: &Registry) -> Result<Transformed<LogicalPlan>>
     let Some(word) = word(&join) else {
         return Ok(Transformed::no(LogicalPlan::Join(join)));
     };
-    alike_columns(word, &[&join.left, &join.right])?;
+    check_set_operation_columns(word, &[&join.left, &join.right])?;
     let types = types(&join, word)?;
     if [&join.left, &join.right].into_iter().all(|side| has_types(side.schema(), &types)) {
         return Ok(Transformed::no(LogicalPlan::Join(join)));
@@ -161,7 +162,7 @@ fn with_types(side: LogicalPlan, types: &[DataType], functions: &Registry) -> Re
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn count_copies(
+pub(crate) fn number_duplicate_rows(
     plan: LogicalPlan,
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {

@@ -16,12 +16,12 @@ use rainstorm_engine::function::{INTERVAL_IN_DAYS, Registry, TIMESTAMP_TEXT};
 use std::sync::Arc;
 
 /// The functions that write them.
-pub(crate) struct Texts {
+pub(crate) struct StringCasts {
     timestamp: Arc<ScalarUDF>,
     interval: Arc<ScalarUDF>,
 }
 
-impl Texts {
+impl StringCasts {
     /// Finds the functions.
     ///
     /// # Errors
@@ -33,7 +33,7 @@ impl Texts {
     }
 
     /// Rewrites `CAST(timestamp AS STRING)` and `CAST(timestamp - timestamp AS STRING)`.
-    pub(crate) fn of_expr(&self, expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    pub(crate) fn rewrite_cast(&self, expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         let (Expr::Cast(Cast { expr: inner, field })
         | Expr::TryCast(TryCast { expr: inner, field })) = &expr
         else {

@@ -17,7 +17,7 @@ use crate::inspect::comparison::compared;
 
 /// Puts the function that goes down in the place of casts that make times coarser, and of those
 /// that DataFusion would turn around.
-pub(crate) fn of_expr(
+pub(crate) fn floor_time_casts(
     mut expr: Expr,
     schema: &DFSchema,
     function: &Arc<ScalarUDF>,

@@ -13,7 +13,7 @@ const DEPTH_MAX: usize = 32;
 
 /// Casts an operation or a link to its own type where there are many below it. The optimiser drops such
 /// casts.
-pub(crate) fn of_expr(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+pub(crate) fn annotate_deep_chains(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     if depth(&expr) < DEPTH_MAX && !is_link(&expr) {
         return Transformed::no(expr);
     }

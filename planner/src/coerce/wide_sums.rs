@@ -18,7 +18,10 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_node(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn widen_conditional_sums(
+    plan: LogicalPlan,
+    functions: &Registry,
+) -> Result<Transformed<LogicalPlan>> {
     let input = match &plan {
         LogicalPlan::Filter(filter) => &filter.input,
         LogicalPlan::Projection(projection) if projection.expr.iter().any(chooses) => {

@@ -16,7 +16,7 @@ use sqlparser::ast::{
 use sqlparser::parser::Parser;
 
 use super::{LITERALS, collected, locate, of_literals};
-use crate::analyzer::typed;
+use crate::analyzer::analyze;
 use crate::bind::bind_query;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::execution::Engine;
@@ -140,7 +140,7 @@ impl Trial<'_> {
             ..self.template.clone()
         };
         let plan = bind_query(self.context, &query);
-        plan.and_then(|plan| typed(plan, Engine::Streams, self.context)).err()
+        plan.and_then(|plan| analyze(plan, Engine::Streaming, self.context)).err()
     }
 
     fn expression(&mut self, select: &Select, expr: &Expr) -> Found {

@@ -12,7 +12,7 @@ use sqlparser::ast::{Query, Spanned, Visit};
 use sqlparser::tokenizer::Span;
 
 use self::translations::Place;
-use self::words::Described;
+use self::words::Diagnosis;
 use crate::check::over_limit::OverLimit;
 use crate::error::{SqlError, SqlErrors, ViewError, span_from};
 use crate::session::QueryContext;
@@ -124,7 +124,7 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
             errors.extend(inner.downcast_ref::<OverLimit>().map(|error| error.0.clone()));
         }
         other => {
-            let Described { code, message, help, place } = words::describe(other);
+            let Diagnosis { code, message, help, place } = words::describe(other);
             let span = diagnostic.and_then(|diagnostic| diagnostic.span);
             let span = span.filter(|_| place == Place::Expression);
             let span = span.as_ref().map_or_else(Span::empty, span_from);

@@ -332,7 +332,8 @@ fn every_sentence_of_datafusions_is_said_in_sqls_words() {
     let _ = translations::hits::take();
     let said = all(REFUSED);
     let hits = translations::hits::take();
-    let never = translations::KNOWN.iter().enumerate().filter(|(index, _)| !hits.contains(index));
+    let never =
+        translations::TRANSLATIONS.iter().enumerate().filter(|(index, _)| !hits.contains(index));
     let never: Vec<&str> = never.map(|(_, sentence)| sentence.theirs).collect();
     insta::assert_snapshot!(said);
     assert!(never.is_empty(), "never met: {never:#?}");

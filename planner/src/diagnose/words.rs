@@ -8,20 +8,20 @@ use super::translations::{Place, known};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
 /// What is said about an error, and where its place is found.
-pub(super) struct Described {
+pub(super) struct Diagnosis {
     pub(super) code: SqlErrorCode,
     pub(super) message: String,
     pub(super) help: Option<String>,
     pub(super) place: Place,
 }
 
-impl Described {
+impl Diagnosis {
     pub(super) fn new(code: SqlErrorCode, message: String) -> Self {
         Self { code, message, help: None, place: Place::Expression }
     }
 }
 
-pub(super) fn describe(error: &DataFusionError) -> Described {
+pub(super) fn describe(error: &DataFusionError) -> Diagnosis {
     match error {
         DataFusionError::SchemaError(error, _) => describe_schema_error(error),
         DataFusionError::NotImplemented(message) => {
@@ -34,26 +34,26 @@ pub(super) fn describe(error: &DataFusionError) -> Described {
         }
         DataFusionError::SQL(error, _) => {
             let SqlError { message, help, .. } = SqlError::from((**error).clone());
-            Described { help, ..Described::new(SqlErrorCode::Parse, message) }
+            Diagnosis { help, ..Diagnosis::new(SqlErrorCode::Parse, message) }
         }
         DataFusionError::Internal(message) => {
             known(message).unwrap_or_else(|| unknown(SqlErrorCode::Internal, message))
         }
         other => {
             let message = reason(other);
-            known(&message).unwrap_or_else(|| Described::new(SqlErrorCode::Type, message))
+            known(&message).unwrap_or_else(|| Diagnosis::new(SqlErrorCode::Type, message))
         }
     }
 }
 
 /// Says what is in no table, where it is not for programmers only.
-fn unknown(code: SqlErrorCode, message: &str) -> Described {
+fn unknown(code: SqlErrorCode, message: &str) -> Diagnosis {
     let instead = match code {
         SqlErrorCode::Internal => "this cannot be planned, which is a defect of the planner",
         SqlErrorCode::Type => "this does not fit together",
         _ => "this is not supported",
     };
-    Described::new(code, in_plain_words(tidy(message), instead))
+    Diagnosis::new(code, in_plain_words(tidy(message), instead))
 }
 
 /// Some of DataFusion's plan errors are of other kinds than types.
@@ -67,16 +67,16 @@ fn code_of(message: &str) -> SqlErrorCode {
     }
 }
 
-fn describe_schema_error(error: &SchemaError) -> Described {
+fn describe_schema_error(error: &SchemaError) -> Diagnosis {
     match error {
         SchemaError::FieldNotFound { field, valid_fields } => {
             let names: Vec<String> = valid_fields.iter().map(|c| c.name().to_owned()).collect();
             let help = suggest(field.name(), names.iter().map(String::as_str))
                 .map(|name| format!("did you mean '{name}'?"));
             let message = format!("there is no column '{}'", field.flat_name());
-            Described { help, ..Described::new(SqlErrorCode::UnknownColumn, message) }
+            Diagnosis { help, ..Diagnosis::new(SqlErrorCode::UnknownColumn, message) }
         }
-        SchemaError::AmbiguousReference { field } => Described::new(
+        SchemaError::AmbiguousReference { field } => Diagnosis::new(
             SqlErrorCode::Ambiguous,
             format!("column '{}' is ambiguous", field.flat_name()),
         ),
@@ -84,7 +84,7 @@ fn describe_schema_error(error: &SchemaError) -> Described {
         | SchemaError::DuplicateUnqualifiedField { name } => {
             let message = format!("there are two columns '{name}'");
             let help = Some("give one of them another name with AS".to_owned());
-            Described { help, ..Described::new(SqlErrorCode::Ambiguous, message) }
+            Diagnosis { help, ..Diagnosis::new(SqlErrorCode::Ambiguous, message) }
         }
     }
 }

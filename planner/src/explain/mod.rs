@@ -13,7 +13,7 @@ use rainstorm_engine::wording::{expression_sql as sql, with_sql_types};
 
 use crate::bind::normalizes;
 use crate::catalog::{CatalogTable, has_upserts};
-use crate::coerce::arithmetic::as_written;
+use crate::coerce::arithmetic::restore_operators;
 use crate::stream::{Derived, OutputWatermark, State};
 use crate::visit::Rewrite;
 
@@ -27,7 +27,7 @@ pub(crate) fn plan_text(plan: &LogicalPlan) -> String {
 
 /// Returns a plan with the operators that people have written.
 fn written(plan: &LogicalPlan) -> LogicalPlan {
-    let written = plan.clone().rewrite_up(|node| as_written(node).map(Transformed::yes));
+    let written = plan.clone().rewrite_up(|node| restore_operators(node).map(Transformed::yes));
     written.map_or_else(|_| plan.clone(), |written| written.data)
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn stream_plan_text(root: &Derived<'_>) -> String {
 }
 
 fn describe(node: &Derived<'_>, depth: usize, lines: &mut Vec<String>) {
-    let written = as_written(node.plan.clone()).unwrap_or_else(|_| node.plan.clone());
+    let written = restore_operators(node.plan.clone()).unwrap_or_else(|_| node.plan.clone());
     let (plan, indent) = (written.display(), "  ".repeat(depth));
     lines.push(match properties_text(node).as_str() {
         "" => format!("{indent}{plan}"),

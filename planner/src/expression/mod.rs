@@ -6,7 +6,7 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr as BoundExpr;
 use sqlparser::ast::{Expr, Spanned};
 
-use crate::analyzer::typed_expression;
+use crate::analyzer::analyze_expression;
 use crate::bind::bind_expression;
 use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -31,7 +31,7 @@ pub(crate) fn expression_type(
             .with_help("aggregates, OVER and subqueries cannot stand here")
             .into());
     }
-    let typed = typed_expression(bound, schema, context);
+    let typed = analyze_expression(bound, schema, context);
     typed.map(|(_, column)| column).map_err(place)
 }
 

@@ -12,7 +12,7 @@ use rainstorm_engine::graph::{
 
 /// Which of a stage's rows are in the same subtask.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Together {
+enum Colocation {
     /// All: there is one subtask.
     All,
     /// Those that are equal in these columns, of each of which there may be copies.
@@ -23,7 +23,7 @@ enum Together {
     Nowhere,
 }
 
-impl Together {
+impl Colocation {
     /// Tells whether rows that are equal in these columns are together, each once.
     fn has_equal(&self, keys: &[usize]) -> bool {
         match self {
@@ -52,7 +52,7 @@ impl Together {
 /// # Errors
 /// An internal one: lowering has gone wrong.
 pub(super) fn check(graph: &JobGraph) -> Result<()> {
-    let mut leaving: Vec<Together> = Vec::with_capacity(graph.stages.len());
+    let mut leaving: Vec<Colocation> = Vec::with_capacity(graph.stages.len());
     for stage in &graph.stages {
         let mut ports = arriving(graph, stage, &leaving);
         for operator in &stage.chain {
@@ -62,7 +62,7 @@ pub(super) fn check(graph: &JobGraph) -> Result<()> {
             };
             ports = vec![leaves];
         }
-        let leaves = ports.into_iter().next().unwrap_or(Together::Nowhere);
+        let leaves = ports.into_iter().next().unwrap_or(Colocation::Nowhere);
         if stage.sink.as_ref().is_some_and(|sink| !takes(sink, &leaves)) {
             return internal_err!("changes of one key come to several writers");
         }
@@ -72,39 +72,39 @@ pub(super) fn check(graph: &JobGraph) -> Result<()> {
 }
 
 /// Returns how the rows of each port come.
-fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Together]) -> Vec<Together> {
+fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Colocation]) -> Vec<Colocation> {
     let alone = stage.parallelism == 1;
-    let mut ports: BTreeMap<usize, Together> = BTreeMap::new();
+    let mut ports: BTreeMap<usize, Colocation> = BTreeMap::new();
     for edge in graph.inputs(stage.id) {
         let comes = match &edge.partitioning {
-            _ if alone => Together::All,
+            _ if alone => Colocation::All,
             Partitioning::Forward => leaving[edge.from.index()].clone(),
             Partitioning::Hash(keys) => {
-                Together::Equal(keys.iter().map(|key| vec![*key]).collect())
+                Colocation::Equal(keys.iter().map(|key| vec![*key]).collect())
             }
-            Partitioning::RoundRobin => Together::Nowhere,
-            Partitioning::Broadcast => Together::Everywhere,
+            Partitioning::RoundRobin => Colocation::Nowhere,
+            Partitioning::Broadcast => Colocation::Everywhere,
         };
         // Of several edges into one port, all have to be alike.
         let known = ports.entry(edge.port).or_insert_with(|| comes.clone());
         if *known != comes {
-            *known = Together::Nowhere;
+            *known = Colocation::Nowhere;
         }
     }
     if ports.is_empty() {
-        return vec![if alone { Together::All } else { Together::Nowhere }];
+        return vec![if alone { Colocation::All } else { Colocation::Nowhere }];
     }
     ports.into_values().collect()
 }
 
 /// Returns where an operator's rows are; `None` where those that it takes are not together.
-fn passed(operator: &OperatorNode, ports: &[Together]) -> Option<Together> {
+fn passed(operator: &OperatorNode, ports: &[Colocation]) -> Option<Colocation> {
     let (first, Facts { needs, origins, .. }) = (ports.first()?, operator.spec.facts());
     let is_met = match needs {
         Needs::Nothing => true,
         Needs::Keys(keys) => first.has_equal(&keys),
         Needs::Partners(on) => are_partners_together(ports, &on),
-        Needs::WholeTable => matches!(ports.get(1)?, Together::All | Together::Everywhere),
+        Needs::WholeTable => matches!(ports.get(1)?, Colocation::All | Colocation::Everywhere),
     };
     let from = match origins {
         Origins::Moved(from) => from,
@@ -116,10 +116,10 @@ fn passed(operator: &OperatorNode, ports: &[Together]) -> Option<Together> {
     is_met.then(|| first.clone().moved(&from))
 }
 
-fn are_partners_together(ports: &[Together], on: &[(usize, usize)]) -> bool {
+fn are_partners_together(ports: &[Colocation], on: &[(usize, usize)]) -> bool {
     match ports {
-        [Together::All, Together::All] => true,
-        [Together::Equal(left), Together::Equal(right)] if left.len() == right.len() => {
+        [Colocation::All, Colocation::All] => true,
+        [Colocation::Equal(left), Colocation::Equal(right)] if left.len() == right.len() => {
             left.iter().zip(right).all(|(left, right)| {
                 on.iter().any(|(one, other)| left.contains(one) && right.contains(other))
             })
@@ -129,7 +129,7 @@ fn are_partners_together(ports: &[Together], on: &[(usize, usize)]) -> bool {
 }
 
 /// Tells whether a sink can take rows: all changes of one key go through one writer, in their order.
-fn takes(sink: &SinkSpec, rows: &Together) -> bool {
+fn takes(sink: &SinkSpec, rows: &Colocation) -> bool {
     match &sink.target {
         SinkTarget::Connector { primary_key, .. } => {
             let is_keyed = sink.changelog == ChangelogMode::Retract && !primary_key.is_empty();

@@ -13,21 +13,21 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 
-use crate::rewrite::{Asked, lazy};
+use crate::rewrite::{Demand, guard_expression};
 
 /// Makes a physical expression over a logical schema.
 pub(crate) fn physical(expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>> {
-    guarded(expr, schema, Asked::Value)
+    guarded(expr, schema, Demand::Value)
 }
 
 /// Makes a physical condition over a logical schema: null is as good as false.
 pub(super) fn condition(expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>> {
-    guarded(expr, schema, Asked::Truth)
+    guarded(expr, schema, Demand::Truth)
 }
 
-fn guarded(expr: &Expr, schema: &DFSchema, asked: Asked) -> Result<Arc<dyn PhysicalExpr>> {
+fn guarded(expr: &Expr, schema: &DFSchema, asked: Demand) -> Result<Arc<dyn PhysicalExpr>> {
     let (properties, planning) = (ExecutionProps::new(), PhysicalPlanningContext::default());
-    let expr = lazy(expr.clone(), schema, asked)?;
+    let expr = guard_expression(expr.clone(), schema, asked)?;
     create_physical_expr(&expr, schema, &properties, &planning)
 }
 

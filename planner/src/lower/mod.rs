@@ -25,8 +25,8 @@ use sqlparser::tokenizer::Span;
 pub(crate) use self::expr::physical;
 use self::flow::{Flow, FlowId};
 pub(crate) use self::node::sink::{results_for, results_of};
-use self::relation::{Layout, PendingWindow, Place, Relation, field_of};
-use self::scan_site::{Site, Sites};
+use self::relation::{Layout, PendingWindow, Relation, Slot, field_of};
+use self::scan_site::{ScanSite, ScanSites};
 pub(crate) use self::subexpression::{free_name, part_name};
 use crate::error::{fail, unsupported};
 use crate::stream::{
@@ -37,7 +37,7 @@ use crate::stream::{
 /// Lowers plans, one after the other, into one graph.
 pub(crate) struct Lowering<'a> {
     flow: Flow,
-    sites: Sites,
+    sites: ScanSites,
     /// The node of each source that has been made.
     sources: BTreeMap<usize, FlowId>,
     settings: &'a JobSettings,
@@ -48,7 +48,7 @@ pub(crate) struct Lowering<'a> {
     lookups: usize,
     /// What a hint above says, where that outlasts the job's time to live: who forgets a row cannot take it back there.
     longer_ttl: Option<Duration>,
-    share: Share,
+    share: Coverage,
     /// Whether all queries end.
     bounded: bool,
     /// Whether a failure starts the job anew: a query in batch has no checkpoints.
@@ -60,9 +60,9 @@ pub(crate) struct Lowering<'a> {
 
 /// What streams take of queries that end, which batch may answer, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Share {
+pub(crate) enum Coverage {
     /// What batch does not do better.
-    Best,
+    Preferred,
     /// All that they can.
     All,
 }
@@ -74,7 +74,7 @@ impl<'a> Lowering<'a> {
         settings: &'a JobSettings,
         parallelism: usize,
     ) -> Result<Self> {
-        let mut sites = Sites::default();
+        let mut sites = ScanSites::default();
         for plan in plans {
             node::subquery::refuse(plan)?;
             sites.collect(plan, 0);
@@ -88,7 +88,7 @@ impl<'a> Lowering<'a> {
             results: Results::Changes,
             longer_ttl: None,
             lookups: 0,
-            share: Share::All,
+            share: Coverage::All,
             bounded: true,
             restarts: false,
             span: Span::empty(),
@@ -97,7 +97,7 @@ impl<'a> Lowering<'a> {
     }
 
     /// Takes only a share of what can be lowered.
-    pub(crate) fn taking(self, share: Share) -> Self {
+    pub(crate) fn taking(self, share: Coverage) -> Self {
         Self { share, ..self }
     }
 
@@ -163,8 +163,8 @@ impl<'a> Lowering<'a> {
 
     /// Lowers a plan whose rows go on to something else.
     fn lower(&mut self, node: &Derived<'_>) -> Result<Relation> {
-        if let Some(site) = Site::of(node.plan) {
-            return self.site(&Site { lookups: self.lookups, ..site });
+        if let Some(site) = ScanSite::of(node.plan) {
+            return self.site(&ScanSite { lookups: self.lookups, ..site });
         }
         match (node.plan, node.inputs.as_slice()) {
             (LogicalPlan::Projection(projection), [input]) => self.projection(projection, input),
@@ -256,13 +256,13 @@ impl<'a> Lowering<'a> {
         for (expr, field) in exprs.iter().zip(projection.schema.fields()) {
             columns.push(if let Expr::Column(column) = expr {
                 match input.columns[schema.index_of_column(column)?] {
-                    Place::Node(index) => Place::Node(layout.keep(index, &node_schema)),
-                    window @ Place::Window(_) => window,
+                    Slot::Node(index) => Slot::Node(layout.keep(index, &node_schema)),
+                    window @ Slot::Window(_) => window,
                 }
             } else {
                 let expr = input.expr(&self.flow, expr, schema)?;
                 let field = field_of(field.name(), &expr, &node_schema)?;
-                Place::Node(layout.add(&expr, &field))
+                Slot::Node(layout.add(&expr, &field))
             });
         }
         let pending = input.pending.map(|pending| PendingWindow {
@@ -307,7 +307,7 @@ impl<'a> Lowering<'a> {
                 table.window
             ));
         }
-        input.columns.extend(WindowPart::ALL.map(Place::Window));
+        input.columns.extend(WindowPart::ALL.map(Slot::Window));
         input.pending = Some(PendingWindow { window: table.window, time });
         Ok(input)
     }
@@ -318,7 +318,7 @@ impl<'a> Lowering<'a> {
             let input = self.lower(input)?.assign_windows(&mut self.flow)?;
             nodes.extend(self.laid_out(&input, &union.schema)?);
         }
-        let columns = (0..union.schema.fields().len()).map(Place::Node).collect();
+        let columns = (0..union.schema.fields().len()).map(Slot::Node).collect();
         Ok(Relation { nodes, columns, pending: None })
     }
 
@@ -342,7 +342,7 @@ impl<'a> Lowering<'a> {
     }
 }
 
-fn plain_columns(input: &Relation, exprs: &[&Expr], schema: &DFSchemaRef) -> Result<Vec<Place>> {
+fn plain_columns(input: &Relation, exprs: &[&Expr], schema: &DFSchemaRef) -> Result<Vec<Slot>> {
     let place = |expr: &&Expr| match expr {
         Expr::Column(column) => Ok(input.columns[schema.index_of_column(column)?]),
         other => internal_err!("{other} is no column"),

@@ -17,7 +17,7 @@ use crate::stream::{WINDOW_COLUMNS, WindowPart};
 
 /// Where a column's values are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Slot {
     /// In a column of the nodes.
     Node(usize),
     /// In a window that is not assigned yet.
@@ -50,14 +50,14 @@ pub(super) struct Relation {
     /// Nodes of equal schemas; several are a UNION ALL.
     pub(super) nodes: Vec<FlowId>,
     /// Where each column of the logical node is.
-    pub(super) columns: Vec<Place>,
+    pub(super) columns: Vec<Slot>,
     pub(super) pending: Option<PendingWindow>,
 }
 
 impl Relation {
     /// Makes a relation of a node's columns.
     pub(super) fn of_node(node: FlowId, columns: usize) -> Self {
-        Self { nodes: vec![node], columns: (0..columns).map(Place::Node).collect(), pending: None }
+        Self { nodes: vec![node], columns: (0..columns).map(Slot::Node).collect(), pending: None }
     }
 
     pub(super) fn parallelism(&self, flow: &Flow) -> usize {
@@ -72,8 +72,8 @@ impl Relation {
     /// Returns the node's column of a logical one.
     pub(super) fn node_column(&self, column: usize) -> Option<usize> {
         match self.columns.get(column)? {
-            Place::Node(index) => Some(*index),
-            Place::Window(_) => None,
+            Slot::Node(index) => Some(*index),
+            Slot::Window(_) => None,
         }
     }
 
@@ -132,8 +132,8 @@ impl Relation {
             })
             .collect();
         for column in &mut self.columns {
-            if let Place::Window(part) = *column {
-                *column = Place::Node(first + part as usize);
+            if let Slot::Window(part) = *column {
+                *column = Slot::Node(first + part as usize);
             }
         }
         Ok(self)
@@ -174,8 +174,8 @@ impl Relation {
         let schema = Arc::clone(self.schema(flow)?);
         let mut layout = Layout::default();
         for column in &mut self.columns {
-            if let Place::Node(index) = *column {
-                *column = Place::Node(layout.keep(index, &schema));
+            if let Slot::Node(index) = *column {
+                *column = Slot::Node(layout.keep(index, &schema));
             }
         }
         let places = extra.iter().map(|(expr, field)| layout.add(expr, field)).collect();

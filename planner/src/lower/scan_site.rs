@@ -22,7 +22,7 @@ use crate::walk::is_subquery;
 
 /// One place of a plan that reads a table.
 #[derive(Debug, Clone)]
-pub(super) struct Site {
+pub(super) struct ScanSite {
     pub(super) table: Arc<TableDefinition>,
     /// How many lookup joins' tables it is part of. Such a table is read to its end before the
     /// other side is, so that a source of both would wait for itself.
@@ -38,7 +38,7 @@ pub(super) struct Site {
     pub(super) columns: Vec<Expr>,
 }
 
-impl Site {
+impl ScanSite {
     /// Reads a plan as a site, `None` where it is more than that.
     pub(super) fn of(plan: &LogicalPlan) -> Option<Self> {
         match plan {
@@ -205,15 +205,15 @@ fn leaves(expr: &Expr, time: Option<&Expr>) -> Vec<Expr> {
 
 /// The sources of the plans that become one graph, each with what any of its sites needs.
 #[derive(Debug, Default)]
-pub(super) struct Sites {
-    pub(super) merged: Vec<Site>,
+pub(super) struct ScanSites {
+    pub(super) merged: Vec<ScanSite>,
 }
 
-impl Sites {
+impl ScanSites {
     /// Finds the sites of a plan that is part of so many lookup joins' tables.
     pub(super) fn collect(&mut self, plan: &LogicalPlan, lookups: usize) {
-        if let Some(site) = Site::of(plan) {
-            self.add(Site { lookups, ..site });
+        if let Some(site) = ScanSite::of(plan) {
+            self.add(ScanSite { lookups, ..site });
             return;
         }
         let is_lookup = matches!(plan, LogicalPlan::Join(join) if is_lookup(join));
@@ -222,9 +222,9 @@ impl Sites {
         }
     }
 
-    fn add(&mut self, site: Site) {
+    fn add(&mut self, site: ScanSite) {
         let index = self.find(&site).unwrap_or_else(|| {
-            self.merged.push(Site {
+            self.merged.push(ScanSite {
                 columns: Vec::new(),
                 watermark: None,
                 later_filters: Vec::new(),
@@ -243,7 +243,7 @@ impl Sites {
     }
 
     /// Returns the index of the source that a site has become part of.
-    pub(super) fn find(&self, site: &Site) -> Option<usize> {
+    pub(super) fn find(&self, site: &ScanSite) -> Option<usize> {
         self.merged.iter().position(|merged| merged.reads_same_rows(site))
     }
 }

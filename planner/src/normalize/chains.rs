@@ -22,7 +22,7 @@ const LONG_CHAIN: usize = 32;
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn as_trees(expr: Expr) -> Result<Transformed<Expr>> {
+pub(crate) fn balance_chains(expr: Expr) -> Result<Transformed<Expr>> {
     expr.rewrite_down(|mut expr| {
         let Some(joined_by) = operator_of_long(&expr) else { return Ok(Transformed::no(expr)) };
         let mut operands = Vec::new();
@@ -36,12 +36,12 @@ pub(crate) fn as_trees(expr: Expr) -> Result<Transformed<Expr>> {
             }
         }
         operands.reverse();
-        Ok(Transformed::yes(joined(joined_by, operands)))
+        Ok(Transformed::yes(balanced_tree(joined_by, operands)))
     })
 }
 
 /// Joins operands by an operator: few as a chain, many in pairs and these in pairs.
-pub(crate) fn joined(op: Operator, mut operands: Vec<Expr>) -> Expr {
+pub(crate) fn balanced_tree(op: Operator, mut operands: Vec<Expr>) -> Expr {
     let join = |left, right| Expr::BinaryExpr(BinaryExpr::new(Box::new(left), op, Box::new(right)));
     while operands.len() > LONG_CHAIN {
         let mut rest = operands.into_iter();
@@ -58,7 +58,7 @@ pub(crate) fn joined(op: Operator, mut operands: Vec<Expr>) -> Expr {
 
 /// Adds up two intervals that are added to a timestamp one after the other, where the calendar makes
 /// no difference: months have no fixed length.
-pub(crate) fn with_one_interval(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+pub(crate) fn merge_added_intervals(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let together = || {
         let (sum, last) = plus_interval(&expr)?;
         let (time, first) = plus_interval(sum)?;
@@ -81,7 +81,7 @@ pub(crate) fn with_one_interval(expr: Expr, schema: &DFSchema) -> Transformed<Ex
 
 /// Makes one call of `COALESCE(COALESCE(a, b), c)`, whose arguments have one type by now. Each becomes a CASE that has
 /// its first argument twice.
-pub(crate) fn with_one_coalesce(mut expr: Expr) -> Transformed<Expr> {
+pub(crate) fn flatten_coalesce(mut expr: Expr) -> Transformed<Expr> {
     let coalesces = |call: &ScalarFunction| matches!(call.name(), "coalesce" | "nvl");
     if let Expr::ScalarFunction(outer) = &mut expr
         && coalesces(outer)
@@ -143,7 +143,7 @@ mod tests {
             };
             let names: Vec<_> = (0..count).map(|number| format!("c{number}")).collect();
             let chain = names.iter().map(col).reduce(join).expect("a chain");
-            let tree = as_trees(chain).expect("a tree").data;
+            let tree = balance_chains(chain).expect("a tree").data;
             let mut found = Vec::new();
             let walked = tree.apply(|part| {
                 if let Expr::Column(column) = part {
@@ -171,7 +171,7 @@ mod tests {
             (at() + interval(0, i32::MAX, 0) + interval(0, 1, 0), None),
             (interval(0, 1, 0) + interval(0, 1, 0), None),
         ] {
-            let sum = with_one_interval(written, &schema);
+            let sum = merge_added_intervals(written, &schema);
             assert_eq!(sum.transformed.then_some(sum.data), expected);
         }
     }

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{Aggregate, Expr, GroupingSet, LogicalPlan, Projec
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn project_grouping_expressions(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(mut aggregate) = plan else { return Ok(Transformed::no(plan)) };
     if aggregate.aggr_expr.iter().any(asks_for_expression) {
         // It is looked for in the sets as it is written.

@@ -8,7 +8,7 @@ use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::expr::InList;
 
 /// Takes values that depend on the row out of a list.
-pub(crate) fn of_expr(expr: Expr) -> Transformed<Expr> {
+pub(crate) fn split_in_lists(expr: Expr) -> Transformed<Expr> {
     let is_constant = |item: &Expr| item.column_refs().is_empty() && !item.is_volatile();
     let (value, list, negated) = match expr {
         Expr::InList(InList { expr, list, negated })

@@ -19,12 +19,12 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
-    Ok(plan.rewrite_down(of_node)?.data)
+pub(crate) fn project_nondeterministic_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
+    Ok(plan.rewrite_down(project_calls)?.data)
 }
 
 /// Returns the calls in an expression, each as often as it stands there.
-pub(crate) fn draws(expr: &Expr) -> Vec<&Expr> {
+pub(crate) fn nondeterministic_calls(expr: &Expr) -> Vec<&Expr> {
     let mut found = Vec::new();
     // The visitor does not fail.
     let _ = expr.apply(|part| {
@@ -36,7 +36,7 @@ pub(crate) fn draws(expr: &Expr) -> Vec<&Expr> {
     found
 }
 
-fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+fn project_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let calls = copied_calls(&plan);
     if calls.is_empty() {
         return Ok(Transformed::no(plan));
@@ -66,7 +66,7 @@ fn copied_calls(plan: &LogicalPlan) -> Vec<Expr> {
     let below = calls_of_clauses(input);
     let mut calls = Vec::new();
     for expr in exprs.iter().filter(|expr| !matches!(expr, Expr::GroupingSet(_))) {
-        for call in draws(expr) {
+        for call in nondeterministic_calls(expr) {
             if (call != unaliased(expr) || below.contains(&call)) && !calls.contains(call) {
                 calls.push(call.clone());
             }
@@ -82,7 +82,7 @@ fn calls_of_clauses(plan: &LogicalPlan) -> Vec<&Expr> {
         LogicalPlan::Window(window) => (&window.window_expr[..], &window.input),
         _ => return Vec::new(),
     };
-    exprs.iter().flat_map(draws).chain(calls_of_clauses(input)).collect()
+    exprs.iter().flat_map(nondeterministic_calls).chain(calls_of_clauses(input)).collect()
 }
 
 /// Makes the calls below a node, and below those clauses that have some of them too. Returns the names of their columns.

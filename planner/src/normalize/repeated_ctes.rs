@@ -15,7 +15,7 @@ use rainstorm_engine::function::{call_number, called_again};
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut known = BTreeSet::new();
     let changed = plan.transform_down_with_subqueries(|node| {
         let LogicalPlan::SubqueryAlias(alias) = &node else { return Ok(Transformed::no(node)) };

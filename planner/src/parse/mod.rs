@@ -53,9 +53,9 @@ pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors
 ///
 /// # Errors
 /// Where the text does not even consist of tokens.
-pub(crate) fn parse_each(text: &str) -> Result<Vec<Attempt<'_>>, SqlErrors> {
+pub(crate) fn parse_each(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     let source = Source::new(text);
-    let statements = split::split(text)?.into_iter().map(|tokens| Attempt {
+    let statements = split::split(text)?.into_iter().map(|tokens| ParseAttempt {
         sql: source.slice(span_of(&tokens)),
         parsed: parse_tokens(&source, tokens.clone()),
         tokens,
@@ -64,7 +64,7 @@ pub(crate) fn parse_each(text: &str) -> Result<Vec<Attempt<'_>>, SqlErrors> {
 }
 
 /// What may be a statement.
-pub(crate) struct Attempt<'a> {
+pub(crate) struct ParseAttempt<'a> {
     pub(crate) sql: &'a str,
     pub(crate) tokens: Vec<TokenWithSpan>,
     pub(crate) parsed: Result<ParsedStatement, SqlError>,

@@ -156,7 +156,7 @@ struct ScriptPlanner<'a> {
     /// INSERTs that will be one job.
     pending: Vec<BoundInsert>,
     /// INSERTs of jobs that never end. They run beside what follows.
-    endless: Vec<BoundInsert>,
+    unbounded: Vec<BoundInsert>,
 }
 
 impl<'a> ScriptPlanner<'a> {
@@ -167,7 +167,7 @@ impl<'a> ScriptPlanner<'a> {
             session,
             steps: Vec::new(),
             pending: Vec::new(),
-            endless: Vec::new(),
+            unbounded: Vec::new(),
         }
     }
 
@@ -305,7 +305,7 @@ impl<'a> ScriptPlanner<'a> {
             self.flush()?;
         }
         for insert in &bound {
-            if let Some(before) = self.endless.iter().find(|before| insert.waits_for(before)) {
+            if let Some(before) = self.unbounded.iter().find(|before| insert.waits_for(before)) {
                 return Err(never_reached(insert.span(), before.table_name()));
             }
         }
@@ -333,7 +333,7 @@ impl<'a> ScriptPlanner<'a> {
         let inserts = std::mem::take(&mut self.pending);
         let job = query::plan_inserts(&self.session.settings, &inserts)?;
         if !job.bounded {
-            self.endless.extend(inserts);
+            self.unbounded.extend(inserts);
         }
         self.push(Step::Job(Box::new(job)));
         Ok(())
@@ -341,7 +341,7 @@ impl<'a> ScriptPlanner<'a> {
 
     /// Refuses what would wait for all INSERTs before it if one of them never ends.
     fn check_reached(&self, span: Span) -> Result<(), SqlErrors> {
-        let tables: Vec<&str> = self.endless.iter().map(BoundInsert::table_name).collect();
+        let tables: Vec<&str> = self.unbounded.iter().map(BoundInsert::table_name).collect();
         if tables.is_empty() { Ok(()) } else { Err(never_reached(span, &tables.join(", "))) }
     }
 

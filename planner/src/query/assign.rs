@@ -15,12 +15,12 @@ use rainstorm_engine::function::{ASSIGN, renamed};
 use sqlparser::ast::{Expr as SqlExpr, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
-use super::written::Written;
-use crate::analyzer::typed_expression;
+use super::written::SourceExprs;
+use crate::analyzer::analyze_expression;
 use crate::bind::bind_constant;
 use crate::catalog::{Column, TableDefinition};
-use crate::check::types::{is_ambiguous, same_shape};
-use crate::coerce::row_casts::{by_position, renamed_to};
+use crate::check::types::{is_ambiguous_cast, same_shape};
+use crate::coerce::row_casts::{cast_by_position, rename_fields};
 use crate::diagnose::{from_datafusion, from_datafusion_in};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, counted};
 use crate::lower::physical;
@@ -61,7 +61,7 @@ pub(super) fn to_table(
         let expr = if let Some(index) = given {
             let from = plan.schema().field(index).data_type();
             let to = &column.data_type;
-            let misfit = match Written::of(prepared, index) {
+            let misfit = match SourceExprs::of(prepared, index) {
                 Some(written) => written.first_misfit(to).map_err(|(row, error)| {
                     let text = text_of(&insert.source, row, index, names.len());
                     is_none_of_column(&error, column, table, text, &insert.source)
@@ -156,10 +156,10 @@ fn assigned(
         return with_declared_digits(value, &column.declared, context.functions);
     }
     if !assigns(from, to) || always_fits(from, to) {
-        let value = by_position(value, from, to, context.functions)?;
+        let value = cast_by_position(value, from, to, context.functions)?;
         return with_declared_digits(value, &column.declared, context.functions);
     }
-    let value = renamed_to(value, from, to, context.functions)?;
+    let value = rename_fields(value, from, to, context.functions)?;
     let wanted = Expr::Literal(ScalarValue::try_from(to)?, None);
     let names = [&table.name, &column.name].map(|name| lit(name.as_str()));
     let [table, column] = names;
@@ -168,7 +168,7 @@ fn assigned(
 
 fn constant(context: QueryContext<'_>, value: &SqlExpr) -> Result<(Expr, DataType), SqlErrors> {
     let typed = bind_constant(context, value)
-        .and_then(|value| typed_expression(value, DFSchema::empty(), context));
+        .and_then(|value| analyze_expression(value, DFSchema::empty(), context));
     typed
         .map(|(value, column)| (value, column.data_type().clone()))
         .map_err(|error| from_datafusion_in(&error, value))
@@ -220,7 +220,7 @@ fn does_not_fit(
     let message = format!("column '{name}' of table '{}' is {to_sql}, not {from_sql}", table.name);
     let span = text.map(Spanned::span).filter(|span| span.start.line > 0);
     let error = SqlError::at(SqlErrorCode::Type, span.unwrap_or(whole), message);
-    if !can_cast(from, to) || is_ambiguous(from, to) {
+    if !can_cast(from, to) || is_ambiguous_cast(from, to) {
         return error;
     }
     let text = text.map(ToString::to_string).filter(|text| text.chars().count() <= REPEATED_CHARS);

@@ -23,7 +23,7 @@ use crate::catalog::CatalogTable;
 use crate::error::{fail, unsupported};
 use crate::inspect::{enforces, source_options};
 use crate::lower::{free_name, part_name, physical};
-use crate::rewrite::{self, batch_rules, correlated, guarded, last_taken_number, nested_fields};
+use crate::rewrite::{self, batch_rules, correlated, guard_plan, last_taken_number, nested_fields};
 use crate::settings::Settings;
 use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
@@ -45,10 +45,11 @@ impl BatchPlan {
     pub(super) fn of(plan: LogicalPlan, settings: &Settings) -> Result<Self> {
         // Guards come after DataFusion's rules, which would undo them.
         let optimized =
-            guarded(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
-        let optimized =
-            without_empty_relations(optimized)?.rewrite_up(nested_fields::of_node)?.data;
-        let filtered = with_filters_at_sources(constants::hidden(optimized)?)?;
+            guard_plan(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
+        let optimized = without_empty_relations(optimized)?
+            .rewrite_up(nested_fields::prune_nested_fields)?
+            .data;
+        let filtered = with_filters_at_sources(constants::hide_equalities(optimized)?)?;
         let is_serial = arrival::depends_on_arrival(&plan)?;
         let parallelism = if is_serial { 1 } else { settings.parallelism().unwrap_or(1) };
         let query = Arc::new(BatchQuery { plan: with_sources(filtered)?.into(), parallelism });

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, 
 ///
 /// # Errors
 /// None of its own.
-pub(super) fn hidden(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn hide_equalities(plan: LogicalPlan) -> Result<LogicalPlan> {
     of_plan(plan, false)
 }
 
@@ -32,14 +32,14 @@ fn of_plan(plan: LogicalPlan, may_be_null: bool) -> Result<LogicalPlan> {
         }
         LogicalPlan::Filter(filter) => {
             let conditions = split_conjunction_owned(filter.predicate).into_iter();
-            let hidden = conditions.map(|condition| {
+            let hide_equalities = conditions.map(|condition| {
                 if may_be_null || is_of_itself(&condition) {
                     in_disguise(condition)
                 } else {
                     condition
                 }
             });
-            let predicate = conjunction(hidden).unwrap_or_default();
+            let predicate = conjunction(hide_equalities).unwrap_or_default();
             LogicalPlan::Filter(Filter::try_new(predicate, filter.input)?)
         }
         LogicalPlan::Projection(projection) if may_be_null => {

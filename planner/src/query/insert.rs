@@ -23,7 +23,7 @@ use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_qu
 use crate::error::{SqlError, SqlErrorCode, SqlErrors, fail, unsupported};
 use crate::execution::Engine;
 use crate::inspect::{awaits_watermark, overlap};
-use crate::lower::{Lowering, Share, results_for};
+use crate::lower::{Coverage, Lowering, results_for};
 use crate::resolve::resolve_insert;
 use crate::rewrite::{first_rows, rewrite};
 use crate::script::JobPlan;
@@ -99,20 +99,20 @@ impl BoundInsert {
         };
         let stream = |share| {
             let (bound, first_rows) = limited(bound.clone()).map_err(place)?;
-            let plan = assigned(bound, Engine::Streams)?;
+            let plan = assigned(bound, Engine::Streaming)?;
             let results = results_for(table, first_rows, &plan).map_err(place)?;
             let awaited = awaits_watermark(table);
             let plan = rewrite(plan, results, awaited).map_err(place)?;
             let plan = match share {
-                Share::Best => plan,
-                Share::All => settled(plan, results).map_err(place)?,
+                Coverage::Preferred => plan,
+                Coverage::All => settled(plan, results).map_err(place)?,
             };
             if awaited {
                 check_watermark(&plan, results, table)
                     .map_err(|error| from_datafusion(&error, span))?;
             }
             let insert = made(Planned::Stream(StreamRows { plan, results, first_rows }));
-            if inputs.endless.is_none() && settings.runtime_mode() == RuntimeMode::Automatic {
+            if inputs.unbounded.is_none() && settings.runtime_mode() == RuntimeMode::Automatic {
                 // Whether streams support it is known once it is lowered.
                 job(settings, std::slice::from_ref(&insert), share)?;
             }
@@ -243,7 +243,7 @@ fn tables_of(plan: &LogicalPlan) -> Result<Vec<Arc<TableDefinition>>, DataFusion
 pub(super) fn job(
     settings: &Settings,
     inserts: &[BoundInsert],
-    share: Share,
+    share: Coverage,
 ) -> Result<JobPlan, SqlErrors> {
     let job_settings = settings.job_settings();
     let parallelism = settings.parallelism().unwrap_or(1);

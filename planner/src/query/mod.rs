@@ -26,14 +26,14 @@ pub(crate) use self::insert::BoundInsert;
 use self::mode::{Inputs, Planned, choose};
 use self::output::Output;
 pub(crate) use self::system::functions;
-use crate::analyzer::typed;
+use crate::analyzer::analyze;
 use crate::bind::{bind_query, bind_view};
 use crate::catalog::ViewDefinition;
 use crate::diagnose::{from_datafusion, from_datafusion_in, from_datafusion_in_query};
 use crate::error::{SqlError, SqlErrors, ViewError, fail, unsupported};
 use crate::execution::Engine;
 use crate::explain::{graph_text, plan_text, stream_plan_text};
-use crate::lower::{Lowering, Share, results_of};
+use crate::lower::{Coverage, Lowering, results_of};
 use crate::rewrite::rewrite;
 use crate::script::{JobPlan, QueryOutput, Step};
 use crate::session::QueryContext;
@@ -69,12 +69,12 @@ fn select(
     let bound = system::bind(context, query, mode == RuntimeMode::Streaming).map_err(place)?;
     let inputs = Inputs::of(&bound).map_err(place)?.for_select();
     let stream = |share| {
-        let plan = typed(bound.clone(), Engine::Streams, context).map_err(place)?;
+        let plan = analyze(bound.clone(), Engine::Streaming, context).map_err(place)?;
         select_job(context, plan, query, share)
     };
     let batch = || {
-        let plan =
-            batch::without_time(bound.clone()).and_then(|plan| typed(plan, Engine::Batch, context));
+        let plan = batch::without_time(bound.clone())
+            .and_then(|plan| analyze(plan, Engine::Batch, context));
         BatchPlan::of(plan.map_err(place)?, &context.session.settings)
             .map_err(|error| from_datafusion_in(&error, query))
     };
@@ -89,7 +89,7 @@ pub(crate) fn plan_inserts(
     settings: &Settings,
     inserts: &[BoundInsert],
 ) -> Result<JobPlan, SqlErrors> {
-    insert::job(settings, inserts, Share::All)
+    insert::job(settings, inserts, Coverage::All)
 }
 
 /// A plan's name and its text.
@@ -119,7 +119,7 @@ pub(crate) fn explain_inserts(
     settings: &Settings,
     inserts: &[BoundInsert],
 ) -> Result<Explained, SqlErrors> {
-    let job = insert::job(settings, inserts, Share::All)?;
+    let job = insert::job(settings, inserts, Coverage::All)?;
     let (mut streams, mut batches) = (Vec::new(), Vec::new());
     for insert in inserts {
         match insert.plan() {
@@ -169,7 +169,7 @@ pub(crate) fn query_schema(
     query: &Query,
 ) -> Result<SchemaRef, SqlErrors> {
     let plan = bind_query(context, query)
-        .and_then(|plan| typed(plan, Engine::Streams, context))
+        .and_then(|plan| analyze(plan, Engine::Streaming, context))
         .map_err(|error| from_datafusion_in_query(&error, context, query))?;
     Ok(Arc::clone(plan.schema().inner()))
 }
@@ -186,7 +186,7 @@ pub(crate) fn view_schema(
 ) -> Result<SchemaRef, SqlErrors> {
     let in_view = |cause| fail(ViewError { view: view.name.clone(), cause });
     let plan = bind_view(context, view)
-        .and_then(|plan| typed(plan, Engine::Streams, context).map_err(in_view))
+        .and_then(|plan| analyze(plan, Engine::Streaming, context).map_err(in_view))
         .map_err(|error| from_datafusion(&error, named))?;
     Ok(Arc::clone(plan.schema().inner()))
 }
@@ -195,7 +195,7 @@ fn select_job(
     context: QueryContext<'_>,
     plan: LogicalPlan,
     query: &Query,
-    share: Share,
+    share: Coverage,
 ) -> Result<Streamed, SqlErrors> {
     let plan = || -> DataFusionResult<_> {
         let output = Output::of(plan)?.updating()?;

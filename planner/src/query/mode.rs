@@ -11,7 +11,7 @@ use crate::bind::counts_copies;
 use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
 use crate::inspect::describe;
-use crate::lower::Share;
+use crate::lower::Coverage;
 use crate::settings::RuntimeMode;
 use crate::stream::{Results, derive, goes_by_arrival, unaliased};
 
@@ -28,7 +28,7 @@ pub(super) enum Planned<S, B> {
 #[derive(Debug)]
 pub(super) struct Inputs {
     /// A table that never ends.
-    pub(super) endless: Option<String>,
+    pub(super) unbounded: Option<String>,
     /// Whether all tables are plain files and nothing of streaming is used.
     pub(super) are_files: bool,
     /// Whether it has parts that cost streams much more than batch.
@@ -46,7 +46,7 @@ impl Inputs {
     /// Options of tables that are wrong.
     pub(super) fn of(plan: &LogicalPlan) -> DataFusionResult<Self> {
         let mut inputs = Self {
-            endless: None,
+            unbounded: None,
             are_files: true,
             suits_batch: false,
             reads_pipe: false,
@@ -63,7 +63,7 @@ impl Inputs {
 
                         if !describe(table)?.bounded {
                             inputs.are_files = false;
-                            inputs.endless.get_or_insert_with(|| table.name.clone());
+                            inputs.unbounded.get_or_insert_with(|| table.name.clone());
                         }
                     }
                     None => inputs.are_files = false,
@@ -75,7 +75,7 @@ impl Inputs {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
-        if inputs.endless.is_none() {
+        if inputs.unbounded.is_none() {
             inputs.ordered_calls = calls_over_changelogs(plan)?;
         }
         Ok(inputs)
@@ -128,16 +128,17 @@ pub(super) fn choose<S, B>(
     mode: RuntimeMode,
     inputs: &Inputs,
     prefers_batch: bool,
-    stream: impl Fn(Share) -> Result<S, SqlErrors>,
+    stream: impl Fn(Coverage) -> Result<S, SqlErrors>,
     batch: impl FnOnce() -> Result<B, SqlErrors>,
 ) -> Result<Planned<S, B>, SqlErrors> {
-    match (mode, &inputs.endless) {
+    match (mode, &inputs.unbounded) {
         // A stream accepts these only if the changelog's rows come all at its end, in no order.
-        (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Share::All) {
+        (RuntimeMode::Streaming, None) if inputs.picks_by_position() => match stream(Coverage::All)
+        {
             Ok(streamed) => Ok(batch().map_or(Planned::Stream(streamed), Planned::Batch)),
             Err(refused) => Err(with_way_out(refused, inputs, batch)),
         },
-        (RuntimeMode::Streaming, _) | (RuntimeMode::Automatic, Some(_)) => stream(Share::All)
+        (RuntimeMode::Streaming, _) | (RuntimeMode::Automatic, Some(_)) => stream(Coverage::All)
             .map(Planned::Stream)
             .map_err(|refused| with_way_out(refused, inputs, batch)),
         (RuntimeMode::Batch, Some(table)) => {
@@ -148,19 +149,19 @@ pub(super) fn choose<S, B>(
         (RuntimeMode::Batch, None) => batch().map(Planned::Batch),
         (RuntimeMode::Automatic, None) if prefers_batch => match batch() {
             Err(refused) if is_unsupported(&refused) => {
-                stream(Share::All).map(Planned::Stream).map_err(|_| refused)
+                stream(Coverage::All).map(Planned::Stream).map_err(|_| refused)
             }
             planned => planned.map(Planned::Batch),
         },
         (RuntimeMode::Automatic, None) => {
             if !inputs.suits_batch && inputs.ordered_calls.is_empty() {
-                match stream(Share::Best) {
+                match stream(Coverage::Preferred) {
                     Err(refused) if is_unsupported(&refused) => {}
                     planned => return planned.map(Planned::Stream),
                 }
             }
             match batch() {
-                Err(other) if is_unsupported(&other) => stream(Share::All)
+                Err(other) if is_unsupported(&other) => stream(Coverage::All)
                     .map(Planned::Stream)
                     .map_err(|refused| with_other_reason(refused, &other)),
                 planned => planned.map(Planned::Batch),
@@ -178,7 +179,7 @@ fn with_way_out<B>(
     if !is_unsupported(&refused) || batch().is_err() {
         return refused;
     }
-    let way_out = match &inputs.endless {
+    let way_out = match &inputs.unbounded {
         Some(table) => format!("over tables that end it is supported, but '{table}' never ends"),
         None => "in batch mode it is supported".to_owned(),
     };

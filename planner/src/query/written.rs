@@ -13,13 +13,13 @@ use super::assign::fits;
 use crate::stream::unaliased;
 
 /// The expressions that a column's values come from: one, or one per row of VALUES.
-pub(super) struct Written<'a> {
+pub(super) struct SourceExprs<'a> {
     exprs: Vec<&'a Expr>,
     /// What they are computed from.
     schema: &'a DFSchema,
 }
 
-impl<'a> Written<'a> {
+impl<'a> SourceExprs<'a> {
     /// Follows a plan's column to where it is written.
     pub(super) fn of(plan: &'a LogicalPlan, index: usize) -> Option<Self> {
         match plan {

@@ -26,7 +26,7 @@ use super::desugar::literal::rewrite_literal;
 use super::desugar::{frame, tuples};
 use super::names::{column_of_relation, of_merged};
 use super::scope::Scope;
-use crate::error::{SqlError, SqlErrorCode, counted, drawn_twice, suggest};
+use crate::error::{SqlError, SqlErrorCode, counted, nondeterministic_twice, suggest};
 use crate::parse::interval;
 use crate::statement::ObjectKind;
 use crate::visit::visit_expressions;
@@ -158,7 +158,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
                 *expr = Expr::value(Value::Null);
                 return ControlFlow::Continue(());
             }
-            self.resolver.no_draw_copied(expr, &rewritten);
+            self.resolver.check_no_random_copies(expr, &rewritten);
             *expr = rewritten;
         }
         ControlFlow::Continue(())
@@ -269,7 +269,7 @@ impl Resolver<'_> {
     }
 
     /// Refuses an expression that stands for one with copies of its calls of RANDOM or UUID.
-    fn no_draw_copied(&mut self, written: &Expr, rewritten: &Expr) {
+    fn check_no_random_copies(&mut self, written: &Expr, rewritten: &Expr) {
         let given = self.draws(written);
         if given == 0 {
             return;
@@ -281,7 +281,7 @@ impl Resolver<'_> {
         let own = definition.map_or(0, |definition| self.draws(&definition.body));
         let made = usize::from(matches!(written, Expr::Function(call) if is_rand_integer(call)));
         if self.draws(rewritten) > given + own + made {
-            self.errors.push(drawn_twice(written.span()));
+            self.errors.push(nondeterministic_twice(written.span()));
         }
     }
 

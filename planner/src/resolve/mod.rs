@@ -270,13 +270,13 @@ impl<'a> Resolver<'a> {
         }
         output::name_apart(&mut select.projection, &starts, &mut columns);
         self.expressions(&mut select.selection, &scope);
-        self.of_single_rows(&select.selection, "WHERE");
+        self.reject_aggregates(&select.selection, "WHERE");
         self.expressions(&mut select.lateral_views, &scope);
         self.expressions(&mut select.distinct, &scope);
         scope.aliases = columns;
         if let GroupByExpr::Expressions(..) = &select.group_by {
             self.expressions(&mut select.group_by, &scope);
-            self.of_single_rows(&select.group_by, "GROUP BY");
+            self.reject_aggregates(&select.group_by, "GROUP BY");
         }
         self.expressions(&mut select.having, &scope);
         for window in &mut select.named_window {
@@ -327,7 +327,7 @@ impl<'a> Resolver<'a> {
                 }
             }
             SelectItem::Wildcard(star) if !scope.keys.is_empty() => {
-                self.errors.push(using::unspelled(star.wildcard_token.0.span));
+                self.errors.push(using::unsupported_using(star.wildcard_token.0.span));
             }
             SelectItem::ExprWithAlias { expr, alias } => {
                 let data_type = self.typed_expression(expr, scope);
@@ -367,8 +367,8 @@ impl<'a> Resolver<'a> {
     }
 
     /// Reports functions of several rows in a clause that is about single ones.
-    fn of_single_rows<T: Visit>(&mut self, node: &T, clause: &str) {
-        self.errors.extend(unsupported::of_several_rows(node, clause, self.context.functions));
+    fn reject_aggregates<T: Visit>(&mut self, node: &T, clause: &str) {
+        self.errors.extend(unsupported::misplaced_aggregates(node, clause, self.context.functions));
     }
 
     fn unknown_table(&mut self, name: &Ident) {

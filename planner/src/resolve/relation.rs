@@ -10,7 +10,7 @@ use sqlparser::tokenizer::Span;
 use super::desugar::using;
 use super::expression::WINDOW_FUNCTIONS;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
-use super::star::{self, Shown};
+use super::star::{self, StarColumn};
 use super::{MAX_VIEW_DEPTH, Resolver, check_expanded_size, system};
 use crate::catalog::{Relation, TableDefinition, ViewDefinition};
 use crate::error::{SqlError, SqlErrorCode, counted, suggest};
@@ -27,7 +27,7 @@ impl Resolver<'_> {
         &mut self,
         table: &mut TableWithJoins,
         scope: &mut Scope<'_>,
-    ) -> Vec<Shown> {
+    ) -> Vec<StarColumn> {
         let mut shown = self.table_factor(&mut table.relation, scope);
         for join in &mut table.joins {
             let right = self.table_factor(&mut join.relation, scope);
@@ -53,7 +53,7 @@ impl Resolver<'_> {
         match constraint {
             JoinConstraint::On(expr) => {
                 self.expressions(expr, scope);
-                self.of_single_rows(expr, "ON");
+                self.reject_aggregates(expr, "ON");
             }
             JoinConstraint::Using(names) => {
                 scope.merged = true;
@@ -69,7 +69,7 @@ impl Resolver<'_> {
     }
 
     /// Resolves a relation, adds its columns to the scope, and returns those that `*` gives of it.
-    fn table_factor(&mut self, factor: &mut TableFactor, scope: &mut Scope<'_>) -> Vec<Shown> {
+    fn table_factor(&mut self, factor: &mut TableFactor, scope: &mut Scope<'_>) -> Vec<StarColumn> {
         let span = factor.span();
         let (qualifier, columns, alias) = match factor {
             TableFactor::Table { name, alias, args: None, version, with_hints, .. } => {
@@ -100,7 +100,8 @@ impl Resolver<'_> {
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let mut inner = Scope { outer: scope.outer, ..Scope::default() };
                 self.table_with_joins(table_with_joins, &mut inner);
-                self.errors.extend((!inner.keys.is_empty()).then(|| using::unspelled(span)));
+                self.errors
+                    .extend((!inner.keys.is_empty()).then(|| using::unsupported_using(span)));
                 let mut columns = Columns::default();
                 inner.relations.iter().for_each(|relation| columns.extend(&relation.columns));
                 (None, columns, alias)

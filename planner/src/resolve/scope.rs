@@ -3,7 +3,7 @@
 use arrow::datatypes::{DataType, Schema};
 use sqlparser::ast::Ident;
 
-use super::star::Shown;
+use super::star::StarColumn;
 
 /// A column of a relation or query.
 #[derive(Debug, Clone)]
@@ -110,13 +110,13 @@ pub(super) struct RelationScope {
 pub(super) struct Scope<'a> {
     pub(super) relations: Vec<RelationScope>,
     /// The columns that `*` gives.
-    pub(super) shown: Vec<Shown>,
+    pub(super) shown: Vec<StarColumn>,
     /// Names given in the SELECT list, where they can be used.
     pub(super) aliases: Columns,
     /// Whether a join has merged columns of one name.
     pub(super) merged: bool,
     /// Those of them that DataFusion does not hear of, the latest last.
-    pub(super) keys: Vec<Shown>,
+    pub(super) keys: Vec<StarColumn>,
     /// The scope of the query around this one.
     pub(super) outer: Option<&'a Scope<'a>>,
 }

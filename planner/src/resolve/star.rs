@@ -9,13 +9,13 @@ use crate::parse::call;
 
 /// A column that `*` gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Shown {
+pub(super) struct StarColumn {
     /// The index of its relation in the scope. A key of FULL JOIN … USING has several, and the first value that they have.
     pub(super) relations: Vec<usize>,
     pub(super) name: String,
 }
 
-impl Shown {
+impl StarColumn {
     /// Returns its value; `None` where a relation has no name.
     pub(super) fn value(&self, scope: &Scope<'_>, span: Span) -> Option<Expr> {
         let columns =
@@ -34,18 +34,18 @@ impl Shown {
 }
 
 /// Returns all columns of a relation, the one at `index` of its scope.
-pub(super) fn of_relation(index: usize, relation: &RelationScope) -> Vec<Shown> {
+pub(super) fn of_relation(index: usize, relation: &RelationScope) -> Vec<StarColumn> {
     let names = relation.columns.names();
-    names.map(|name| Shown { relations: vec![index], name: name.to_owned() }).collect()
+    names.map(|name| StarColumn { relations: vec![index], name: name.to_owned() }).collect()
 }
 
 /// Returns the columns of a join. Those that USING or NATURAL makes one come first, from the sides
 /// whose rows are kept; a semi or anti join shows only one of its sides.
 pub(super) fn of_join(
     operator: &mut JoinOperator,
-    left: Vec<Shown>,
-    mut right: Vec<Shown>,
-) -> Vec<Shown> {
+    left: Vec<StarColumn>,
+    mut right: Vec<StarColumn>,
+) -> Vec<StarColumn> {
     let merged = merged(operator, &left, &right);
     match operator {
         JoinOperator::Semi(_)
@@ -74,9 +74,13 @@ pub(super) fn of_join(
 
 /// Returns the names of the columns that a join makes one: those of USING as they are written,
 /// those of NATURAL in the order of the left side.
-pub(super) fn merged(operator: &mut JoinOperator, left: &[Shown], right: &[Shown]) -> Vec<String> {
+pub(super) fn merged(
+    operator: &mut JoinOperator,
+    left: &[StarColumn],
+    right: &[StarColumn],
+) -> Vec<String> {
     let in_both = |name: &str| {
-        let has = |side: &[Shown]| side.iter().any(|column| column.name == name);
+        let has = |side: &[StarColumn]| side.iter().any(|column| column.name == name);
         has(left) && has(right)
     };
     match constraint(operator) {

@@ -22,17 +22,17 @@ pub(super) fn unsupported<T: Visit>(node: &T) -> Vec<SqlError> {
 
 /// Returns a complaint for each aggregate or window function in a clause, but for those in queries
 /// inside of it.
-pub(super) fn of_several_rows<T: Visit>(
+pub(super) fn misplaced_aggregates<T: Visit>(
     node: &T,
     clause: &str,
     functions: &Registry,
 ) -> Vec<SqlError> {
-    let mut found = OfSeveralRows { clause, functions, depth: 0, errors: Vec::new() };
+    let mut found = MisplacedAggregates { clause, functions, depth: 0, errors: Vec::new() };
     let _ = visit(node, &mut found);
     found.errors
 }
 
-struct OfSeveralRows<'a> {
+struct MisplacedAggregates<'a> {
     clause: &'a str,
     functions: &'a Registry,
     /// How many queries the visit is inside of.
@@ -40,7 +40,7 @@ struct OfSeveralRows<'a> {
     errors: Vec<SqlError>,
 }
 
-impl Visitor for OfSeveralRows<'_> {
+impl Visitor for MisplacedAggregates<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, _query: &Query) -> ControlFlow<()> {

@@ -19,7 +19,7 @@ use crate::subquery::mark_joins::MarkSubqueries;
 use crate::walk::has_expression;
 
 /// A rule that joins by all conditions as by the last: by `=` as by IS NOT DISTINCT FROM.
-pub(super) const JOINS_ALL_ALIKE: &str = "eliminate_cross_join";
+pub(super) const ELIMINATE_CROSS_JOIN: &str = "eliminate_cross_join";
 
 /// Returns the rules by which DataFusion optimises a plan of [`Step::Batch`](crate::script::Step).
 ///
@@ -40,7 +40,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
         "common_sub_expression_eliminate" => !guards,
         // It takes rows that a join repeats for the same below DISTINCT, whatever is drawn for each.
         "eliminate_join" => !is_volatile,
-        JOINS_ALL_ALIKE => !compares_nulls,
+        ELIMINATE_CROSS_JOIN => !compares_nulls,
         // They name fields of rows in ways that do not survive being shipped.
         "extract_leaf_expressions" | "push_down_leaf_projections" => false,
         _ => true,

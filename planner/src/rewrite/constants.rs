@@ -17,7 +17,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projecti
 ///
 /// # Errors
 /// None of its own.
-pub(super) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(super) fn propagate_filter_constants(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Projection(projection) => through(projection),
         other => Ok(Transformed::no(other)),

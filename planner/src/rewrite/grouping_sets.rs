@@ -25,7 +25,7 @@ const KEYS_MAX: usize = 48;
 ///
 /// # Errors
 /// Where there are too many.
-pub(super) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(super) fn expand_grouping_sets(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let [Expr::GroupingSet(sets)] = aggregate.group_expr.as_slice() else {
         return Ok(Transformed::no(plan));

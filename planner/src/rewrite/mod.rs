@@ -33,7 +33,7 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::batch::batch_rules;
 pub(crate) use self::expression::fallible::can_fail;
-pub(crate) use self::expression::guards::{Asked, filtered, guarded, lazy};
+pub(crate) use self::expression::guards::{Demand, filtered, guard_expression, guard_plan};
 use self::expression::{casts, durations, staged};
 use self::overrides::eliminate_empty::EliminateEmpty;
 pub(crate) use self::overrides::generated_names::last_taken_number;
@@ -76,7 +76,7 @@ fn rules(plan: &LogicalPlan) -> Result<Rules> {
         Arc::new(PruneProjections::default()),
     ];
     if batch::compares_nulls(plan)? {
-        rules.retain(|rule| rule.name() != batch::JOINS_ALL_ALIKE);
+        rules.retain(|rule| rule.name() != batch::ELIMINATE_CROSS_JOIN);
     }
     Ok(rules)
 }
@@ -96,24 +96,25 @@ fn last_rules() -> Rules {
 /// # Errors
 /// What DataFusion's rules complain about and what [`stream::check`] does.
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
-    let plan = walk(plan, &[&grouping_sets::of_node], &[])?;
-    let plan = volatile::of_plan(run(rules(&plan)?, plan)?, results)?;
+    let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
+    let plan = volatile::project_volatile_calls(run(rules(&plan)?, plan)?, results)?;
     // A Top-N takes rows back, also where the OVER that it is made of did not.
-    let plan = volatile::of_plan(top_n::of_plan(plan, results)?, results)?;
+    let plan = volatile::project_volatile_calls(top_n::detect_top_n(plan, results)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Only now subqueries are joins, which may wait for watermarks.
-    let plan = watermarks::drop_unused(&plan, awaited)?;
-    let plan = watermarks::filter_at_source(plan)?;
+    let plan = watermarks::drop_unused_watermarks(&plan, awaited)?;
+    let plan = watermarks::push_filters_below_watermarks(plan)?;
     let plan = run(vec![Arc::new(PushDownFilters::default())], plan)?;
     let plan = walk(
         plan,
-        &[&constants::of_node],
-        &[&|expr, schema| Ok(durations::of_expr(expr, schema)), &|expr, schema| {
-            Ok(casts::of_expr(expr, schema))
-        }],
+        &[&constants::propagate_filter_constants],
+        &[
+            &|expr, schema| Ok(durations::convert_intervals_to_durations(expr, schema)),
+            &|expr, schema| Ok(casts::eliminate_casts(expr, schema)),
+        ],
     )?;
-    let plan = top_n::without_numbers(run(last_rules(), plan)?)?;
-    Ok(plan.rewrite_up(nested_fields::of_aggregate)?.data)
+    let plan = top_n::drop_unused_ranks(run(last_rules(), plan)?)?;
+    Ok(plan.rewrite_up(nested_fields::prune_below_aggregates)?.data)
 }
 
 /// Applies rules of DataFusion's optimiser.
@@ -126,7 +127,8 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
         .without_query_execution_start_time();
     context.alias_generator().update_min_id(last_taken_number(&plan)?);
     let optimize = |plan| Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {});
-    let optimized = unnest_keys::hidden_from(staged::compiled(plan)?, optimize);
+    let optimized =
+        unnest_keys::hide_unnest_keys(staged::compile_staged_expressions(plan)?, optimize);
     optimized.and_then(with_checked_constants).map_err(|error| match error.find_root() {
         // Columns are lost or doubled where conditions are pulled out of subqueries.
         DataFusionError::SchemaError(..) => correlated(),

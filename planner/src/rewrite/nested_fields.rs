@@ -14,10 +14,10 @@ use crate::stream::{Watermark, WindowTable, node_of};
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn prune_nested_fields(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Projection(_) => below(plan, &mut Vec::new()),
-        plan => of_aggregate(plan),
+        plan => prune_below_aggregates(plan),
     }
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 ///
 /// # Errors
 /// None of its own.
-pub(super) fn of_aggregate(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(super) fn prune_below_aggregates(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Aggregate(_) => below(plan, &mut Vec::new()),
         plan => Ok(Transformed::no(plan)),

@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
 use rainstorm_engine::graph::{ChangelogMode, Ranking};
 
 use crate::stream::{
-    Properties, Results, Running, TopN, derive, goes_by_arrival, node_of, plan_of, unaliased,
+    Properties, Results, RunningCalls, TopN, derive, goes_by_arrival, node_of, plan_of, unaliased,
 };
 
 /// Makes a node for the first rows of filters on ROW_NUMBER, RANK or DENSE_RANK, and of LIMIT where rows
@@ -21,7 +21,7 @@ use crate::stream::{
 ///
 /// # Errors
 /// Where a table's options are refused.
-pub(super) fn of_plan(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
+pub(super) fn detect_top_n(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up(|plan| match plan {
         LogicalPlan::Filter(filter) => of_filter(filter, results),
         LogicalPlan::Limit(limit) => of_limit(limit, results),
@@ -34,7 +34,7 @@ pub(super) fn of_plan(plan: LogicalPlan, results: Results) -> Result<LogicalPlan
 ///
 /// # Errors
 /// None of its own.
-pub(super) fn without_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn drop_unused_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up(|plan| {
         let LogicalPlan::Projection(Projection { expr, input, schema, .. }) = &plan else {
             return Ok(Transformed::no(plan));
@@ -160,7 +160,8 @@ fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan
 fn is_counted(window: &Window, results: Results) -> Result<bool> {
     let input = derive(&window.input, results)?.properties;
     let may_wait = results == Results::Final && !input.bounded;
-    Ok(Running::of(window, &input).is_some_and(|running| running.order_by.is_empty() || may_wait))
+    Ok(RunningCalls::of(window, &input)
+        .is_some_and(|running| running.order_by.is_empty() || may_wait))
 }
 
 /// Returns how rows are numbered, and the column with the number, where nothing else is computed.

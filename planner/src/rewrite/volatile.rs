@@ -20,7 +20,7 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// Where a table's options are refused.
-pub(super) fn of_plan(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
+pub(super) fn project_volatile_calls(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
     let mut values = Values::default();
     let rewritten = plan.rewrite_up(|node| {
         if !computes_over_updates(&node, results)? {

@@ -15,7 +15,7 @@ use crate::visit::Rewrite;
 
 /// Takes watermarks out where nobody waits for them; `awaited` tells whether somebody waits for that
 /// of the plan.
-pub(super) fn drop_unused(plan: &LogicalPlan, awaited: bool) -> Result<LogicalPlan> {
+pub(super) fn drop_unused_watermarks(plan: &LogicalPlan, awaited: bool) -> Result<LogicalPlan> {
     without_unused(&derive(plan, Results::Changes)?, awaited)
 }
 
@@ -33,7 +33,7 @@ fn without_unused(node: &Derived<'_>, awaited: bool) -> Result<LogicalPlan> {
 
 /// Puts conditions that a source applies itself below its watermark: rows that it never makes
 /// cannot show how far time is.
-pub(super) fn filter_at_source(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn push_filters_below_watermarks(plan: LogicalPlan) -> Result<LogicalPlan> {
     let lowered = plan.transform_up(|plan| match plan {
         LogicalPlan::Filter(filter) => through_filter(filter),
         other => Ok(Transformed::no(other)),

@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use super::Derived;
 use super::join::{JoinMethod, as_of};
-use super::nodes::{TemporalTable, WindowTable, describe_cut, node_of};
+use super::nodes::{TemporalTable, WindowTable, describe_shape, node_of};
 use super::property::{OutputWatermark, Properties};
 use super::rules::column_of;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
@@ -144,8 +144,8 @@ fn of_join(join: &Join, left: &Properties, right: &Properties) -> Result<()> {
     refuse(
         format!(
             "a join of different windows, {} and {}, is not supported",
-            describe_cut(&one),
-            describe_cut(&other)
+            describe_shape(&one),
+            describe_shape(&other)
         ),
         "both sides need windows of the same kind and lengths",
     )

@@ -29,9 +29,9 @@ pub(crate) use check::check;
 pub(crate) use interval::Bounds;
 pub(crate) use join::{JoinMethod, WindowPairs, as_of, conditions, is_lookup};
 pub(crate) use nodes::{TemporalTable, WINDOW_COLUMNS, Watermark, WindowTable, node_of, plan_of};
-pub(crate) use over::{Running, goes_by_arrival, is_arrival};
+pub(crate) use over::{RunningCalls, goes_by_arrival, is_arrival};
 pub(crate) use property::{
-    Domain, OutputWatermark, Properties, Results, State, TimeColumn, WindowPart,
+    OutputWatermark, Properties, Results, State, TimeColumn, TimeDomain, WindowPart,
 };
 pub(crate) use rules::{column_of, unaliased};
 pub(crate) use session::{FIRED_AT, SessionTable};

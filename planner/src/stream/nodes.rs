@@ -19,8 +19,8 @@ use rainstorm_engine::graph::Window;
 use rainstorm_engine::wording::describe_ms;
 
 use super::property::{
-    Cut, Domain, OutputWatermark, Properties, Results, RowWindow, TimeColumn, WindowKind,
-    WindowPart,
+    OutputWatermark, Properties, Results, RowWindow, TimeColumn, TimeDomain, WindowKind,
+    WindowPart, WindowShape,
 };
 use super::rules::{column_of, only};
 use super::session::SessionTable;
@@ -131,7 +131,7 @@ impl Node for Watermark {
         }
         Ok(Properties {
             times,
-            watermark: OutputWatermark::Passes(Domain::Event),
+            watermark: OutputWatermark::Passes(TimeDomain::Event),
             ..input.passed()
         })
     }
@@ -208,17 +208,17 @@ impl Node for WindowTable {
             return Ok(known);
         }
         let domain = if self.time.is_some() {
-            time.and_then(TimeColumn::above_watermark).unwrap_or(Domain::Event)
+            time.and_then(TimeColumn::above_watermark).unwrap_or(TimeDomain::Event)
         } else {
             // From here on the watermark is the clock's, and says nothing of other times.
-            known.watermark = OutputWatermark::Passes(Domain::Clock);
+            known.watermark = OutputWatermark::Passes(TimeDomain::Clock);
             for time in &mut known.times {
                 *time = time.filter(|time| *time == TimeColumn::Processing);
             }
-            Domain::Clock
+            TimeDomain::Clock
         };
         let over = time.and_then(TimeColumn::window).map(|(_, window)| window.number);
-        let kind = WindowKind { window: Cut::Even(self.window), domain };
+        let kind = WindowKind { window: WindowShape::Aligned(self.window), domain };
         let window = RowWindow { kind, number: input.next_window(), over };
         known.times.extend(WindowPart::ALL.map(|part| Some(TimeColumn::Window(part, window))));
         Ok(known)
@@ -311,9 +311,9 @@ impl UserDefinedLogicalNodeCore for TemporalTable {
 }
 
 /// Returns how a window is cut as people read it.
-pub(crate) fn describe_cut(cut: &Cut) -> String {
+pub(crate) fn describe_shape(cut: &WindowShape) -> String {
     match cut {
-        Cut::Even(window) => window.to_string(),
-        Cut::Session { gap_ms } => format!("Session({})", describe_ms(*gap_ms)),
+        WindowShape::Aligned(window) => window.to_string(),
+        WindowShape::Session { gap_ms } => format!("Session({})", describe_ms(*gap_ms)),
     }
 }

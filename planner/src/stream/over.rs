@@ -20,14 +20,14 @@ use super::property::{OutputWatermark, Properties, State, TimeColumn};
 use super::rules::{column_of, is_processing_time, unaliased};
 
 /// Calls over insertions in the order of a time, whose frames do not reach beyond their row.
-pub(crate) struct Running {
+pub(crate) struct RunningCalls {
     /// Empty where rows are taken as they arrive.
     pub(crate) order_by: Vec<SortExpr>,
     /// Each as an aggregate of a frame, with what it is before that has rows.
     pub(crate) calls: Vec<(AggregateFunction, RunningFrame, Option<ScalarValue>)>,
 }
 
-impl Running {
+impl RunningCalls {
     /// Recognises them. Distances are right once types are coerced.
     pub(crate) fn of(window: &Window, input: &Properties) -> Option<Self> {
         let calls = window.window_expr.iter().map(|expr| match unaliased(expr) {
@@ -155,11 +155,11 @@ fn whole(value: &ScalarValue) -> Option<i64> {
     i64::try_from(number.ok()?).ok().filter(|number| *number >= 0)
 }
 
-/// Unless calls are [running](Running), a row that comes may change what was computed of others. Of rows that end it
+/// Unless calls are [running](RunningCalls), a row that comes may change what was computed of others. Of rows that end it
 /// is computed once then.
 pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
     let columns = window.schema.fields().len();
-    let Some(running) = Running::of(window, input) else {
+    let Some(running) = RunningCalls::of(window, input) else {
         return recomputed(columns, input);
     };
     let mut known = Properties { state: State::EveryKey, ..input.passed() };

@@ -26,7 +26,7 @@ impl WindowPart {
 
 /// Whose time it is that a watermark tells of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Domain {
+pub(crate) enum TimeDomain {
     /// The rows' own.
     Event,
     /// The clock's: windows of processing time, and what is built on them.
@@ -35,9 +35,9 @@ pub(crate) enum Domain {
 
 /// How a window is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cut {
+pub(crate) enum WindowShape {
     /// As time goes, for all rows alike.
-    Even(Window),
+    Aligned(Window),
     /// By the rows: it ends so long after the last one.
     Session { gap_ms: i64 },
 }
@@ -45,8 +45,8 @@ pub(crate) enum Cut {
 /// How windows are cut. Two columns of equal windows and equal values mean the same window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct WindowKind {
-    pub(crate) window: Cut,
-    pub(crate) domain: Domain,
+    pub(crate) window: WindowShape,
+    pub(crate) domain: TimeDomain,
 }
 
 impl WindowKind {
@@ -58,10 +58,10 @@ impl WindowKind {
     /// Returns how long each window is, `None` where they differ.
     pub(crate) fn length_ms(self) -> Option<i64> {
         match self.window {
-            Cut::Even(Window::Tumble { size_ms, .. } | Window::Hop { size_ms, .. }) => {
+            WindowShape::Aligned(Window::Tumble { size_ms, .. } | Window::Hop { size_ms, .. }) => {
                 Some(size_ms)
             }
-            Cut::Even(Window::Cumulate { .. }) | Cut::Session { .. } => None,
+            WindowShape::Aligned(Window::Cumulate { .. }) | WindowShape::Session { .. } => None,
         }
     }
 }
@@ -90,9 +90,9 @@ pub(crate) enum TimeColumn {
 
 impl TimeColumn {
     /// Returns whose time it is, where rows to come have values above the watermark.
-    pub(crate) fn above_watermark(self) -> Option<Domain> {
+    pub(crate) fn above_watermark(self) -> Option<TimeDomain> {
         match self {
-            Self::Event => Some(Domain::Event),
+            Self::Event => Some(TimeDomain::Event),
             Self::Window(WindowPart::End | WindowPart::Time, window) => Some(window.kind.domain),
             Self::Window(WindowPart::Start, _) | Self::Processing => None,
         }
@@ -118,16 +118,16 @@ pub(crate) enum OutputWatermark {
     /// None comes before the end.
     None,
     /// As it goes in.
-    Passes(Domain),
+    Passes(TimeDomain),
     /// Less a length of time by which rows may lie back.
-    Delayed(Domain),
+    Delayed(TimeDomain),
     /// All at once, when the input has ended.
-    HeldToEnd(Domain),
+    HeldToEnd(TimeDomain),
 }
 
 impl OutputWatermark {
     /// Returns whose time it tells of.
-    pub(crate) fn domain(self) -> Option<Domain> {
+    pub(crate) fn domain(self) -> Option<TimeDomain> {
         match self {
             Self::None => None,
             Self::Passes(domain) | Self::Delayed(domain) | Self::HeldToEnd(domain) => Some(domain),

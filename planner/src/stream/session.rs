@@ -15,8 +15,8 @@ use rainstorm_engine::wording::describe_ms;
 use super::nodes::{Node, with_window_columns};
 use super::over::recomputed;
 use super::property::{
-    Cut, Domain, OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, WindowKind,
-    WindowPart,
+    OutputWatermark, Properties, Results, RowWindow, State, TimeColumn, TimeDomain, WindowKind,
+    WindowPart, WindowShape,
 };
 use super::rules::{column_of, only};
 use crate::inspect::internal_name;
@@ -66,14 +66,14 @@ impl Node for SessionTable {
             return Ok(recomputed(self.schema.fields().len(), input));
         }
         let time = column_of(&self.time, self.input.schema()).and_then(|time| input.times[time]);
-        let domain = time.and_then(TimeColumn::above_watermark).unwrap_or(Domain::Event);
-        let kind = WindowKind { window: Cut::Session { gap_ms: self.gap_ms }, domain };
+        let domain = time.and_then(TimeColumn::above_watermark).unwrap_or(TimeDomain::Event);
+        let kind = WindowKind { window: WindowShape::Session { gap_ms: self.gap_ms }, domain };
         let window = RowWindow { kind, number: input.next_window(), over: None };
         // Rows wait until their session is over, so that other times are behind the watermark.
         let mut times = vec![None; input.times.len()];
         if self.is_of_lines {
             // Whoever groups by it has a window that is over with that millisecond.
-            let instant = Cut::Even(Window::Tumble { size_ms: 1, offset_ms: 0 });
+            let instant = WindowShape::Aligned(Window::Tumble { size_ms: 1, offset_ms: 0 });
             let instant = RowWindow { kind: WindowKind { window: instant, domain }, ..window };
             times.extend([None, None, None, Some(TimeColumn::Window(WindowPart::Time, instant))]);
         } else {

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 
 use super::outer_join;
 use crate::inspect::internal_name;
-use crate::normalize::nondeterministic::draws;
+use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
@@ -23,18 +23,18 @@ use crate::walk::is_subquery;
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn extract_subqueries(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut found = false;
     plan.apply_expressions(|expr| {
-        found |= has_subquery(expr) || is_drawn_key(&plan, expr);
-        found |= matches!(plan, LogicalPlan::Join(_)) && !draws(expr).is_empty();
+        found |= has_subquery(expr) || is_random_sort_key(&plan, expr);
+        found |= matches!(plan, LogicalPlan::Join(_)) && !nondeterministic_calls(expr).is_empty();
         Ok(TreeNodeRecursion::Continue)
     })?;
     match plan {
         _ if !found => Ok(Transformed::no(plan)),
         LogicalPlan::Join(mut join) if join.join_type == JoinType::Inner => {
             let conditions = join.filter.take().into_iter().flat_map(split_conjunction_owned);
-            let (above, own): (Vec<_>, Vec<_>) = conditions.partition(is_asked_above);
+            let (above, own): (Vec<_>, Vec<_>) = conditions.partition(must_filter_above);
             join.filter = conjunction(own);
             let filter = Filter::try_new(
                 conjunction(above).unwrap_or(lit(true)),
@@ -42,7 +42,9 @@ pub(crate) fn of_node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             )?;
             Ok(Transformed::yes(with_columns(LogicalPlan::Filter(filter))?.data))
         }
-        LogicalPlan::Join(ref join) if let Some(paired) = outer_join::of_join(join)? => {
+        LogicalPlan::Join(ref join)
+            if let Some(paired) = outer_join::decorrelate_outer_join(join)? =>
+        {
             Ok(Transformed::yes(paired))
         }
         plan => with_columns(plan),
@@ -55,7 +57,7 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
     let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
     let mut drawn = plan.expressions();
-    drawn.retain(|expr| is_drawn_key(&plan, expr));
+    drawn.retain(|expr| is_random_sort_key(&plan, expr));
     let rewritten = plan.map_expressions(|expr| {
         let name = preserver.save(&expr);
         let rewritten = expr.rewrite_up(|mut part| {
@@ -126,14 +128,14 @@ pub(crate) fn columns_of(value: &Expr) -> Vec<Column> {
 }
 
 /// Tells whether rows are sorted by chance alone: they might else be left without a column.
-fn is_drawn_key(plan: &LogicalPlan, expr: &Expr) -> bool {
+fn is_random_sort_key(plan: &LogicalPlan, expr: &Expr) -> bool {
     matches!(plan, LogicalPlan::Sort(_)) && expr.is_volatile() && !expr.any_column_refs()
 }
 
 /// Tells whether a condition of an inner join has to be a filter above it. An equality may be its key, and is never copied.
-fn is_asked_above(condition: &Expr) -> bool {
+fn must_filter_above(condition: &Expr) -> bool {
     let is_equality = matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }));
-    has_subquery(condition) || !(is_equality || draws(condition).is_empty())
+    has_subquery(condition) || !(is_equality || nondeterministic_calls(condition).is_empty())
 }
 
 fn has_subquery(expr: &Expr) -> bool {

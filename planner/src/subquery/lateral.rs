@@ -22,7 +22,10 @@ use rainstorm_engine::function::Registry;
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_node(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn rewrite_lateral_unnest(
+    plan: LogicalPlan,
+    functions: &Registry,
+) -> Result<Transformed<LogicalPlan>> {
     if let LogicalPlan::Join(join) = &plan
         && let Some(elements) = Elements::of(join)
         && let Some(unnested) = elements.over(join, functions)?

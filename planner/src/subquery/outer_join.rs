@@ -23,7 +23,7 @@ const IS_PAIRED: &str = "is paired";
 ///
 /// # Errors
 /// `Unsupported` where its sides might not give the same rows twice.
-pub(crate) fn of_join(join: &Join) -> Result<Option<LogicalPlan>> {
+pub(crate) fn decorrelate_outer_join(join: &Join) -> Result<Option<LogicalPlan>> {
     let Some(condition) = join.filter.as_ref().filter(|it| !it.is_volatile()) else {
         return Ok(None);
     };
@@ -57,7 +57,7 @@ pub(crate) fn of_join(join: &Join) -> Result<Option<LogicalPlan>> {
     };
     let is_paired = name(IS_PAIRED.to_owned());
     let named = left.iter().chain(&right).map(|it| Expr::from(it.clone()).alias(name_of(it)));
-    let pairs = LogicalPlanBuilder::from(extract::of_node(inner.build()?)?.data)
+    let pairs = LogicalPlanBuilder::from(extract::extract_subqueries(inner.build()?)?.data)
         .project(named.chain([lit(true).alias(&is_paired)]))?;
     let partners = LogicalPlanBuilder::from(Arc::clone(&join.right)).join_on(
         pairs.build()?,

@@ -34,7 +34,7 @@ use crate::walk::{each_expression, is_correlated, is_subquery};
 ///
 /// # Errors
 /// Conditions that have no type, and correlated queries whose rows are numbered or counted off.
-pub(crate) fn of_node(
+pub(crate) fn decorrelate_in_subqueries(
     plan: LogicalPlan,
     engine: Engine,
     functions: &Registry,
@@ -44,15 +44,15 @@ pub(crate) fn of_node(
             if !expr.exists(|part| Ok(is_subquery(part)))? {
                 return Ok(Transformed::no(expr));
             }
-            Condition { functions, engine, schema: Arc::new(schema.clone()) }
-                .of(expr, Place::Anywhere)
+            PredicateRewriter { functions, engine, schema: Arc::new(schema.clone()) }
+                .of(expr, Position::Anywhere)
         });
     }
     let LogicalPlan::Filter(Filter { predicate, input, .. }) = plan else {
         return Ok(Transformed::no(plan));
     };
-    let condition = Condition { functions, engine, schema: Arc::clone(input.schema()) };
-    let predicate = condition.of(predicate, Place::Conjunct)?;
+    let condition = PredicateRewriter { functions, engine, schema: Arc::clone(input.schema()) };
+    let predicate = condition.of(predicate, Position::Conjunct)?;
     predicate.map_data(|predicate| Filter::try_new(predicate, input).map(LogicalPlan::Filter))
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn of_node(
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn with_own_names(mut expr: Expr) -> Result<Transformed<Expr>> {
+pub(crate) fn rename_shadowing_columns(mut expr: Expr) -> Result<Transformed<Expr>> {
     let (Expr::Exists(Exists { subquery, .. })
     | Expr::InSubquery(InSubquery { subquery, .. })
     | Expr::SetComparison(SetComparison { subquery, .. })
@@ -94,7 +94,7 @@ pub(crate) fn with_own_names(mut expr: Expr) -> Result<Transformed<Expr>> {
 
 /// Where a part of a condition stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Position {
     /// All rows have to fulfil it.
     Conjunct,
     /// Only whether it is true matters.
@@ -103,22 +103,24 @@ enum Place {
     Anywhere,
 }
 
-struct Condition<'a> {
+struct PredicateRewriter<'a> {
     functions: &'a Registry,
     engine: Engine,
     schema: DFSchemaRef,
 }
 
-impl Condition<'_> {
-    fn of(&self, expr: Expr, place: Place) -> Result<Transformed<Expr>> {
+impl PredicateRewriter<'_> {
+    fn of(&self, expr: Expr, place: Position) -> Result<Transformed<Expr>> {
         match expr {
             Expr::BinaryExpr(BinaryExpr { op: Operator::And, .. }) => self.parts(expr, place),
-            Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) if place != Place::Anywhere => {
-                self.parts(expr, Place::Truth)
+            Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. })
+                if place != Position::Anywhere =>
+            {
+                self.parts(expr, Position::Truth)
             }
             expr if is_link(&expr) => self.parts(expr, place),
             Expr::Case(ref case)
-                if place != Place::Anywhere
+                if place != Position::Anywhere
                     && let Some(test) = only_truth(case) =>
             {
                 Ok(Transformed::yes(self.of(test.clone(), place)?.data))
@@ -131,17 +133,17 @@ impl Condition<'_> {
                 Expr::InSubquery(test) => {
                     self.is_in(InSubquery { negated: !test.negated, ..test }, place)
                 }
-                inner => self.parts(Expr::Not(Box::new(inner)), Place::Anywhere),
+                inner => self.parts(Expr::Not(Box::new(inner)), Position::Anywhere),
             },
-            other => self.parts(other, Place::Anywhere),
+            other => self.parts(other, Position::Anywhere),
         }
     }
 
-    fn parts(&self, expr: Expr, place: Place) -> Result<Transformed<Expr>> {
+    fn parts(&self, expr: Expr, place: Position) -> Result<Transformed<Expr>> {
         expr.map_children(|part| self.of(part, place))
     }
 
-    fn is_in(&self, test: InSubquery, place: Place) -> Result<Transformed<Expr>> {
+    fn is_in(&self, test: InSubquery, place: Position) -> Result<Transformed<Expr>> {
         refuse_numbered(&test.subquery, false)?;
         if let Some(subquery) = with_qualifier(&test.subquery)? {
             let named = self.is_in(InSubquery { subquery, ..test }, place)?;
@@ -164,7 +166,7 @@ impl Condition<'_> {
         let is_joined =
             self.engine == Engine::Batch && !is_correlated && !test.expr.column_refs().is_empty();
         match place {
-            Place::Anywhere => {
+            Position::Anywhere => {
                 let unknown = self.matches(&test, Expr::is_null)?;
                 let is_in = if is_correlated {
                     self.matches(&test, |equal| equal)?
@@ -174,7 +176,7 @@ impl Condition<'_> {
                 let known = three_valued(is_in, unknown)?;
                 Ok(Transformed::yes(if test.negated { !known } else { known }))
             }
-            Place::Conjunct if is_joined => Ok(Transformed::no(Expr::InSubquery(test))),
+            Position::Conjunct if is_joined => Ok(Transformed::no(Expr::InSubquery(test))),
             _ if !test.negated && is_correlated => {
                 self.matches(&test, |equal| equal).map(Transformed::yes)
             }
@@ -236,7 +238,8 @@ impl Condition<'_> {
         })?;
         let compared = binary_expr(column, op, outer.data);
         let compared =
-            common_type::of_expr(compared, subquery.subquery.schema(), self.functions)?.data;
+            common_type::unify_operand_types(compared, subquery.subquery.schema(), self.functions)?
+                .data;
         let plan = LogicalPlanBuilder::from(Arc::clone(&subquery.subquery))
             .filter(condition(compared))?
             .build()?;

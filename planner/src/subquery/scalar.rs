@@ -18,7 +18,10 @@ const ROWS: &str = "rows of a subquery";
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn of_node(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {
+pub(crate) fn join_scalar_subqueries(
+    plan: LogicalPlan,
+    functions: &Registry,
+) -> Result<Transformed<LogicalPlan>> {
     with_parts_joined(plan, &|part, input| match part {
         Expr::ScalarSubquery(query)
             if query.outer_ref_columns.is_empty()
@@ -38,7 +41,7 @@ fn joined(
     let only_column = |rows: &LogicalPlanBuilder| Expr::from(rows.schema().qualified_field(0));
     let mut rows = LogicalPlanBuilder::from(Arc::clone(query));
     let mut value = only_column(&rows);
-    if !is_total(query) {
+    if !is_global_aggregate(query) {
         // An aggregate shows what stands at a flush, and not each row that replaces another.
         let all = functions.udaf("array_agg")?.call(vec![value]).alias(ROWS);
         rows = rows.aggregate(Vec::<Expr>::new(), [all])?;
@@ -48,23 +51,23 @@ fn joined(
         internal_name(format!("subquery {}", input.schema().fields().len()), &[input.schema()]);
     let rows = rows.project([value.alias(&name)])?.build()?;
     // A total is waited for: a null in its place would be a value that it never has.
-    let join_type = if is_total(query) { JoinType::Inner } else { JoinType::Left };
+    let join_type = if is_global_aggregate(query) { JoinType::Inner } else { JoinType::Left };
     let joined =
         LogicalPlanBuilder::from(Arc::clone(input)).join_on(rows, join_type, [lit(true)])?;
     Ok((Expr::Column(Column::new_unqualified(name)), joined.build()?))
 }
 
 /// Tells whether an aggregation gathers the rows of a query that may have one at most.
-pub(crate) fn gathers_value(aggregate: &Aggregate) -> bool {
+pub(crate) fn collects_scalar_subquery(aggregate: &Aggregate) -> bool {
     // Only a key can have a name that a user chose.
     aggregate.group_expr.is_empty() && aggregate.schema.has_column_with_unqualified_name(ROWS)
 }
 
 /// Tells whether a query aggregates all rows into one.
-fn is_total(query: &LogicalPlan) -> bool {
+fn is_global_aggregate(query: &LogicalPlan) -> bool {
     match query {
-        LogicalPlan::Projection(node) => is_total(&node.input),
-        LogicalPlan::SubqueryAlias(node) => is_total(&node.input),
+        LogicalPlan::Projection(node) => is_global_aggregate(&node.input),
+        LogicalPlan::SubqueryAlias(node) => is_global_aggregate(&node.input),
         LogicalPlan::Aggregate(node) => node.group_expr.is_empty(),
         _ => false,
     }

@@ -13,7 +13,7 @@ use rainstorm_engine::function::{CHANGE_WEIGHT, Registry};
 mod sessions;
 mod windows;
 
-pub(super) use self::windows::fire_once;
+pub(super) use self::windows::window_changelog_lines;
 use crate::catalog::CatalogTable;
 use crate::inspect::internal_name;
 use crate::stream::{TopN, node_of};

@@ -17,7 +17,7 @@ use crate::walk::walk;
 
 /// Cuts the lines of such a table into sessions in place of its rows, unless windows stand on sessions: these go on
 /// with updates.
-pub(super) fn fire_once(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(super) fn window_changelog_lines(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_session = |plan: &LogicalPlan| Ok(node_of::<SessionTable>(plan).is_some());
     let stands_on_session = |plan: &LogicalPlan| {
         let is_window = is_session(plan)? || node_of::<WindowTable>(plan).is_some();

@@ -20,9 +20,12 @@ const KIND: &str = "kind of the change";
 ///
 /// # Errors
 /// None of its own.
-pub(in crate::bind) fn fire_once(plan: LogicalPlan, functions: &Registry) -> Result<LogicalPlan> {
+pub(in crate::bind) fn window_changelog_lines(
+    plan: LogicalPlan,
+    functions: &Registry,
+) -> Result<LogicalPlan> {
     let plan = walk(plan, &[&|plan| of_window(plan, functions)], &[])?;
-    walk(sessions::fire_once(plan)?, &[&without_watermark], &[])
+    walk(sessions::window_changelog_lines(plan)?, &[&without_watermark], &[])
 }
 
 fn of_window(plan: LogicalPlan, functions: &Registry) -> Result<Transformed<LogicalPlan>> {

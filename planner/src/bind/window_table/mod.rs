@@ -22,8 +22,8 @@ use crate::hint;
 use crate::interval::interval_ms;
 use crate::parse::PARTITION;
 use crate::stream::{
-    Domain, TimeColumn, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable, is_updated, node_of,
-    plan_of, time_of, times_of, unaliased,
+    TimeColumn, TimeDomain, WINDOW_COLUMNS, Watermark, WindowPart, WindowTable, is_updated,
+    node_of, plan_of, time_of, times_of, unaliased,
 };
 
 /// Plans windowing table functions, with `TABLE(…)` around them or not, with `TABLE` and
@@ -105,7 +105,7 @@ impl Call {
     fn plan(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
         let (time, domain) = self.time(&input)?;
-        self.check_kind(domain == Domain::Event)?;
+        self.check_kind(domain == TimeDomain::Event)?;
         let length = |name, context: &mut dyn RelationPlannerContext| match self.argument(name)? {
             Some(expr) => milliseconds(expr, context),
             None => Err(self.wrong(format!("{} lacks {name}", self.function))),
@@ -298,11 +298,11 @@ impl Call {
 
     /// Returns the column by which rows fall into windows, `None` where the clock decides, and
     /// whose time it is.
-    fn time(&self, input: &LogicalPlan) -> Result<(Option<Column>, Domain)> {
+    fn time(&self, input: &LogicalPlan) -> Result<(Option<Column>, TimeDomain)> {
         let Some(argument) = self.argument("TIMECOL")? else {
             let length = if self.function == "SESSION" { "GAP" } else { "SIZE" };
             if self.is_grouped() && self.argument(length)?.is_some() {
-                return Ok((Some(self.only_event_time(input)?), Domain::Event));
+                return Ok((Some(self.only_event_time(input)?), TimeDomain::Event));
             }
             return Err(self.wrong(format!("{} lacks its time's column", self.function)));
         };
@@ -318,13 +318,13 @@ impl Call {
         let column = resolve(input.schema(), &names)?;
         let time = time_of(input, &column)?;
         if time == Some(TimeColumn::Processing) {
-            return Ok((None, Domain::Clock));
+            return Ok((None, TimeDomain::Clock));
         }
         let is_timestamp = matches!(input.schema().data_type(&column)?, DataType::Timestamp(..));
         match time.and_then(cut_by) {
             Some(domain) => Ok((Some(column), domain)),
             // Windows of updated rows wait for no watermark.
-            None if is_timestamp && is_updated(input)? => Ok((Some(column), Domain::Event)),
+            None if is_timestamp && is_updated(input)? => Ok((Some(column), TimeDomain::Event)),
             None => Err(fail(
                 SqlError::at(
                     SqlErrorCode::InvalidStatement,
@@ -344,7 +344,7 @@ impl Call {
         let times = times_of(input)?;
         let columns = input.schema().columns().into_iter().zip(times);
         let columns: Vec<Column> = columns
-            .filter(|(_, time)| time.and_then(cut_by) == Some(Domain::Event))
+            .filter(|(_, time)| time.and_then(cut_by) == Some(TimeDomain::Event))
             .map(|(column, _)| column)
             .collect();
         let [time] = columns.as_slice() else {
@@ -379,9 +379,9 @@ fn no_time(input: &LogicalPlan, column: &str) -> String {
 
 /// Returns whose time it is, where windows can be cut by a column of this time. Of a window only its
 /// time goes on being one; start and end are data.
-fn cut_by(time: TimeColumn) -> Option<Domain> {
+fn cut_by(time: TimeColumn) -> Option<TimeDomain> {
     match time {
-        TimeColumn::Event => Some(Domain::Event),
+        TimeColumn::Event => Some(TimeDomain::Event),
         TimeColumn::Window(WindowPart::Time, window) => Some(window.kind.domain),
         TimeColumn::Window(..) | TimeColumn::Processing => None,
     }

@@ -10,14 +10,14 @@ use sqlparser::ast::{Expr as SqlExpr, Spanned};
 use super::{Call, milliseconds, resolve};
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
-use crate::stream::{Domain, SessionTable, WINDOW_COLUMNS, WindowTable, plan_of};
+use crate::stream::{SessionTable, TimeDomain, WINDOW_COLUMNS, WindowTable, plan_of};
 
 impl Call {
     /// Plans SESSION, whose windows are cut by the rows of each key.
     pub(super) fn sessions(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
         let (time, domain) = self.time(&input)?;
-        self.check_kind(domain == Domain::Event)?;
+        self.check_kind(domain == TimeDomain::Event)?;
         let Some(gap) = self.argument("GAP")? else {
             return Err(self.wrong("SESSION lacks GAP".to_owned()));
         };

@@ -10,15 +10,15 @@ use self::computed::{
     arithmetic, case_types, elements, group_position, logical, no_fields, not_grouped, one_column,
     order_position, set_columns, values_types, window_function, wrong_arguments,
 };
-use super::words::Described;
+use super::words::Diagnosis;
 use crate::error::SqlErrorCode::{self, Ambiguous, Type, Unsupported};
 
 /// A kind of message.
-pub(super) struct Sentence {
+pub(super) struct Translation {
     /// DataFusion's words, with holes.
     pub(super) theirs: &'static str,
     code: SqlErrorCode,
-    ours: Ours<Described>,
+    ours: Ours<Diagnosis>,
     help: &'static str,
     place: Place,
 }
@@ -32,38 +32,38 @@ pub(super) enum Place {
     Clause,
 }
 
-const fn said(
+const fn reworded(
     code: SqlErrorCode,
     theirs: &'static str,
     ours: &'static str,
     help: &'static str,
     place: Place,
-) -> Sentence {
-    Sentence { theirs, code, ours: Words(ours), help, place }
+) -> Translation {
+    Translation { theirs, code, ours: Words(ours), help, place }
 }
 
-const fn made(theirs: &'static str, make: fn(&[&str]) -> Option<Described>) -> Sentence {
-    Sentence { theirs, code: Type, ours: Made(make), help: "", place: Expression }
+const fn made(theirs: &'static str, make: fn(&[&str]) -> Option<Diagnosis>) -> Translation {
+    Translation { theirs, code: Type, ours: Made(make), help: "", place: Expression }
 }
 
 const CAST: &str = "write CAST(… AS …) around one of them";
 const IN_FROM: &str = "compute it in a query of its own, in FROM";
 
 /// All that is known, what says more before what says less.
-pub(super) const KNOWN: &[Sentence] = &[
-    said(Type, "nsupported SQL type {}", "there is no type '{0r}'", "", Expression),
-    said(
+pub(super) const TRANSLATIONS: &[Translation] = &[
+    reworded(Type, "nsupported SQL type {}", "there is no type '{0r}'", "", Expression),
+    reworded(
         Type,
         "Source table contains {} columns but only {} names given as column alias",
         "the alias names {1r} columns, the rows have {0r}",
         "",
         Expression,
     ),
-    said(Type, "Invalid qualifier {}", "'{0r}' has no columns of its own", "", Expression),
+    reworded(Type, "Invalid qualifier {}", "'{0r}' has no columns of its own", "", Expression),
     // Calls.
     made("array_element does not support type {}.", elements),
     made("No function matches the given name and argument types '{}({})'.{}", wrong_arguments),
-    said(
+    reworded(
         Type,
         "[return_type] {} not supported for Null",
         "{0u} does not take NULL",
@@ -71,59 +71,59 @@ pub(super) const KNOWN: &[Sentence] = &[
         Expression,
     ),
     made("nvalid function '{}'", window_function),
-    said(
+    reworded(
         Unsupported,
         "Table Functions are not supported",
         "table functions other than TUMBLE, HOP and CUMULATE are not supported",
         "",
         Clause,
     ),
-    said(
+    reworded(
         Type,
         "ggregate function calls cannot be nested",
         "aggregate functions cannot be nested",
         IN_FROM,
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "ggregate function calls cannot contain window function calls",
         "a window function cannot be inside an aggregate function",
         IN_FROM,
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "indow function calls cannot be nested",
         "window functions cannot be nested",
         IN_FROM,
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "WITHIN GROUP is only supported for ordered-set",
         "WITHIN GROUP is for functions such as PERCENTILE_CONT",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "In an aggregate with DISTINCT, ORDER BY expressions must",
         "an aggregate of DISTINCT values is ordered by these values only",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "rgument {} to grouping function is not in grouping columns",
         "GROUPING takes what the query groups by, not {0c}",
         "",
         Expression,
     ),
-    said(Type, "The window {} is not defined", "there is no WINDOW '{0r}'", "", Expression),
+    reworded(Type, "The window {} is not defined", "there is no WINDOW '{0r}'", "", Expression),
     // Groups.
     made("olumn \"{}\" must appear in the GROUP BY clause", not_grouped),
-    said(
+    reworded(
         Type,
         "HAVING clause references: ",
         "HAVING takes aggregates, and what the query groups by",
@@ -134,7 +134,7 @@ pub(super) const KNOWN: &[Sentence] = &[
         "annot find column with position {} in SELECT clause. Valid columns: 1 to {}",
         group_position,
     ),
-    said(
+    reworded(
         Type,
         "QUALIFY clause requires window functions",
         "QUALIFY needs a window function in the query",
@@ -143,23 +143,23 @@ pub(super) const KNOWN: &[Sentence] = &[
     ),
     // Order and number of rows.
     made("column out of bounds, specified: {}, max: {}", order_position),
-    said(
+    reworded(
         Type,
         "Order by index starts at 1",
         "ORDER BY 0, but columns are numbered from 1",
         "",
         Clause,
     ),
-    said(
+    reworded(
         Type,
         "For SELECT DISTINCT, ORDER BY expressions {} must appear",
         "ORDER BY of SELECT DISTINCT takes what is selected, not {0c}",
         "",
         Expression,
     ),
-    said(Type, "LIMIT must be >=", "LIMIT must not be negative", "", Clause),
-    said(Type, "OFFSET must be >=", "OFFSET must not be negative", "", Clause),
-    said(
+    reworded(Type, "LIMIT must be >=", "LIMIT must not be negative", "", Clause),
+    reworded(Type, "OFFSET must be >=", "OFFSET must not be negative", "", Clause),
+    reworded(
         Type,
         "xpected {} to be an integer or null, but got {}",
         "{0r} takes a whole number, not {1}",
@@ -167,14 +167,14 @@ pub(super) const KNOWN: &[Sentence] = &[
         Clause,
     ),
     // Conditions.
-    said(
+    reworded(
         Type,
         "annot create filter with non-boolean predicate '{}' returning {}",
         "a condition is a BOOLEAN, this is {1}",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "oin condition must be boolean type, but got {}",
         "ON takes a BOOLEAN, not {0}",
@@ -183,7 +183,7 @@ pub(super) const KNOWN: &[Sentence] = &[
     ),
     // Queries in queries.
     made("{} queries have different number of columns", set_columns),
-    said(
+    reworded(
         Type,
         "Previous inputs were of type {}, but got incompatible type {} on column {}",
         "the queries of UNION differ: column {2r} is {1}, before it is {0}",
@@ -191,99 +191,105 @@ pub(super) const KNOWN: &[Sentence] = &[
         Clause,
     ),
     made("oo many columns! The subquery should only return one column: {}", one_column),
-    said(
+    reworded(
         Type,
         "expr type {} can't cast to {} in InSubquery",
         "cannot compare {0} with the {1} of the subquery",
         CAST,
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "orrelated scalar subquery can only be used in",
         "a correlated subquery is not supported at this place",
         IN_FROM,
         Clause,
     ),
-    said(
+    reworded(
         Unsupported,
         "orrelated scalar subquery in the GROUP BY clause must",
         "a correlated subquery is not supported in GROUP BY",
         IN_FROM,
         Clause,
     ),
-    said(
+    reworded(
         Type,
         "orrelated scalar subquery must be aggregated to return at most one row",
         "a correlated subquery that stands for one value must be one aggregate, such as MAX(…)",
         "",
         Clause,
     ),
-    said(
+    reworded(
         Ambiguous,
         "require unique expression names but the expression \"{}\"",
         "there are two columns '{0c}'",
         "give one of them another name with AS",
         Expression,
     ),
-    said(Type, "unnest() can only be applied to array", "UNNEST takes an ARRAY", "", Clause),
+    reworded(Type, "unnest() can only be applied to array", "UNNEST takes an ARRAY", "", Clause),
     // Operators.
     made("data type across values list at row {} column {}. Was {} but found {}", values_types),
     made("ailed to coerce then ({}) and else ({}) to common types", case_types),
     made("annot coerce arithmetic expression {} to valid types", arithmetic),
-    said(
+    reworded(
         Type,
         "annot get result type for temporal operation {}: ",
         "cannot compute {0}",
         "",
         Expression,
     ),
-    said(Type, "argument type for comparison operation {}", "cannot compare {0}", "", Expression),
-    said(
+    reworded(
+        Type,
+        "argument type for comparison operation {}",
+        "cannot compare {0}",
+        "",
+        Expression,
+    ),
+    reworded(
         Type,
         "isn't a common type to coerce {} in {} expression",
         "{1r} does not take {0}",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "ommon type for bitwise operation {} BIT_XOR {}",
         "cannot compute {0} XOR {1}",
         "",
         Expression,
     ),
-    said(Type, "ommon type for bitwise operation {}", "cannot compute {0}", "", Expression),
-    said(
+    reworded(Type, "ommon type for bitwise operation {}", "cannot compute {0}", "", Expression),
+    reworded(
         Type,
         "string type for string concat operation {}",
         "cannot compute {0}",
         "write CAST(… AS STRING)",
         Expression,
     ),
-    said(Type, "argument type for regex operation {}", "cannot compare {0}", "", Expression),
-    said(
+    reworded(Type, "argument type for regex operation {}", "cannot compare {0}", "", Expression),
+    reworded(
         Type,
         "nary operator '-' only supports",
         "- takes a number or an interval",
         "write CAST(… AS …)",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "nary operator '+' only supports",
         "+ takes a number or an interval",
         "write CAST(… AS …)",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "nary operator 'NOT' requires a boolean expression, got {}",
         "NOT takes a BOOLEAN, not {0}",
         "write a comparison",
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "nsupported SQL unary operator BitwiseNot",
         "~ is not supported",
@@ -291,70 +297,70 @@ pub(super) const KNOWN: &[Sentence] = &[
         Expression,
     ),
     made("for logical boolean operation {}", logical),
-    said(
+    reworded(
         Type,
         "annot automatically convert {} to {}",
         "cannot make {1} of {0}",
         "write CAST(… AS …)",
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "nsupported ast node in sqltorel",
         "this expression is not supported at this place",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "Unnest should be rewritten",
         "UNNEST is not supported at this place",
         IN_FROM,
         Clause,
     ),
-    said(
+    reworded(
         Unsupported,
         "UNNEST with ordinality is not supported",
         "UNNEST of several arrays WITH ORDINALITY is not supported",
         "",
         Clause,
     ),
-    said(
+    reworded(
         Type,
         "NULLS are not permitted for {}",
         "{0u} takes no IGNORE NULLS or RESPECT NULLS",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "unction '{}' does not support named arguments",
         "{0u} takes no arguments by name",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "perator {} is not yet supported",
         "operator {0r} is not supported",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Unsupported,
         "nsupported binary operator: {}",
         "operator {0u} is not supported",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "an not find compatible types to compare {} with [{}]",
         "cannot compare {0} with ({1})",
         "",
         Expression,
     ),
-    said(
+    reworded(
         Type,
         "ailed to coerce types {} in {} expression",
         "{1r} does not take {0}",
@@ -362,9 +368,9 @@ pub(super) const KNOWN: &[Sentence] = &[
         Expression,
     ),
     // Fields.
-    said(Type, "ield {} not found in struct", "there is no field '{0r}'", "", Expression),
+    reworded(Type, "ield {} not found in struct", "there is no field '{0r}'", "", Expression),
     made("access field at argument {}: type {} is not Struct", no_fields),
-    said(
+    reworded(
         Type,
         "nvalid HexStringLiteral '{}'",
         "X'{0r}' has other characters than pairs of 0 to 9 and A to F",
@@ -374,14 +380,14 @@ pub(super) const KNOWN: &[Sentence] = &[
 ];
 
 /// Says in SQL's words what is known, with its place in the table.
-pub(super) fn known(message: &str) -> Option<Described> {
-    KNOWN.iter().enumerate().find_map(|(index, sentence)| {
+pub(super) fn known(message: &str) -> Option<Diagnosis> {
+    TRANSLATIONS.iter().enumerate().find_map(|(index, sentence)| {
         let holes = holes(sentence.theirs, message)?;
         let described = match sentence.ours {
-            Words(words) => Described {
+            Words(words) => Diagnosis {
                 help: Some(sentence.help.to_owned()).filter(|help| !help.is_empty()),
                 place: sentence.place,
-                ..Described::new(sentence.code, filled(words, &holes))
+                ..Diagnosis::new(sentence.code, filled(words, &holes))
             },
             Made(make) => make(&holes)?,
         };

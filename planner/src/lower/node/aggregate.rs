@@ -18,11 +18,11 @@ use rainstorm_engine::wording::with_sql_types;
 
 use crate::lower::expr::{columns_of, renumber};
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
-use crate::lower::relation::{Layout, Place, Relation, field_of, window_fields};
-use crate::lower::{Lowering, Share};
+use crate::lower::relation::{Layout, Relation, Slot, field_of, window_fields};
+use crate::lower::{Coverage, Lowering};
 use crate::rewrite::filtered;
 use crate::stream::{Derived, GroupWindow, Properties, StateTtl, WindowPart, emission, unaliased};
-use crate::subquery::scalar::gathers_value;
+use crate::subquery::scalar::collects_scalar_subquery;
 
 /// The input of an aggregate, laid out for it.
 struct Prepared {
@@ -39,8 +39,8 @@ impl Lowering<'_> {
         node: &Derived<'_>,
         below: &Derived<'_>,
     ) -> Result<Relation> {
-        let is_replaced =
-            gathers_value(aggregate) && below.properties.changes == ChangelogMode::Retract;
+        let is_replaced = collects_scalar_subquery(aggregate)
+            && below.properties.changes == ChangelogMode::Retract;
         let mut input = if is_replaced { self.lower_in_order(below)? } else { self.lower(below)? };
         let schema = aggregate.input.schema();
         let groups: Vec<&Expr> = aggregate.group_expr.iter().map(unaliased).collect();
@@ -97,7 +97,7 @@ impl Lowering<'_> {
                 }
                 "nth_value" => BY_ARRAY,
                 // Batch computes once what may be computed anew at each flush here.
-                _ if self.share == Share::Best => "",
+                _ if self.share == Coverage::Preferred => "",
                 _ => continue,
             };
             return self
@@ -194,10 +194,10 @@ impl Lowering<'_> {
         let (key_count, first) = (keys.len(), keys.len() + calls.len());
         let mut keys_before = 0..;
         let groups = window.parts.iter().map(|part| match *part {
-            Some(part) => Place::Node(first + part as usize),
-            None => Place::Node(keys_before.next().unwrap_or_default()),
+            Some(part) => Slot::Node(first + part as usize),
+            None => Slot::Node(keys_before.next().unwrap_or_default()),
         });
-        let calls_at = (key_count..first).map(Place::Node);
+        let calls_at = (key_count..first).map(Slot::Node);
         let columns = groups.collect::<Vec<_>>().into_iter().chain(calls_at).collect();
         let spec = OperatorSpec::WindowAggregate(WindowAggregateSpec {
             window: spec,

@@ -17,8 +17,8 @@ use rainstorm_engine::wording::with_sql_types;
 use super::join_names::join_sql;
 use crate::lower::expr::renumber;
 use crate::lower::flow::{Distribution, Flow, FlowKind, FlowNode, Port, schema_of};
-use crate::lower::relation::{Place, Relation, field_of};
-use crate::lower::{Lowering, Share};
+use crate::lower::relation::{Relation, Slot, field_of};
+use crate::lower::{Coverage, Lowering};
 use crate::stream::{
     Bounds, Derived, JoinMethod, StateTtl, WindowPairs, WindowPart, conditions, unaliased,
 };
@@ -47,7 +47,7 @@ impl Lowering<'_> {
             let table = self.lookup_table(right)?;
             return self.lookup_join(join, stream, table, left.properties.changes);
         }
-        if join.join_type == JoinType::LeftMark && self.share == Share::Best {
+        if join.join_type == JoinType::LeftMark && self.share == Coverage::Preferred {
             // Batch does not keep the rows that are marked.
             return self.unsupported(join_sql(join), "use a join");
         }
@@ -403,12 +403,12 @@ fn joined_schema(left: &SchemaRef, right: &SchemaRef, join_type: JoinType) -> Sc
 }
 
 /// Returns the columns of a join's output.
-fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec<Place>> {
+fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec<Slot>> {
     let (has_left, has_right) = outputs(join_type);
     let shift = if has_left { sides.left.schema(flow)?.fields().len() } else { 0 };
-    let shifted = |column: &Place| match *column {
-        Place::Node(index) => Place::Node(index + shift),
-        window @ Place::Window(_) => window,
+    let shifted = |column: &Slot| match *column {
+        Slot::Node(index) => Slot::Node(index + shift),
+        window @ Slot::Window(_) => window,
     };
     let mut columns = Vec::new();
     if has_left {
@@ -418,7 +418,7 @@ fn joined_columns(sides: &Sides, join_type: JoinType, flow: &Flow) -> Result<Vec
         columns.extend(sides.right.columns.iter().map(shifted));
     }
     if join_type == JoinType::LeftMark {
-        columns.push(Place::Node(shift));
+        columns.push(Slot::Node(shift));
     }
     Ok(columns)
 }

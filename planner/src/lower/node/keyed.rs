@@ -7,7 +7,7 @@ use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SortKey};
 
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
-use crate::lower::relation::{Place, Relation};
+use crate::lower::relation::{Relation, Slot};
 use crate::stream::{Derived, is_arrival};
 
 /// Rows with columns for what they are divided and ordered by.
@@ -62,7 +62,7 @@ impl Lowering<'_> {
     ) -> Result<Relation> {
         let fields = [&input.schema(&self.flow)?.fields()[..], added].concat();
         let mut columns = input.columns;
-        columns.extend((fields.len() - added.len()..fields.len()).map(Place::Node));
+        columns.extend((fields.len() - added.len()..fields.len()).map(Slot::Node));
         let partitioned = (!keys.is_empty()).then(|| keys.to_vec());
         let distribution = partitioned.clone().map_or(Distribution::Single, Distribution::Keys);
         let node = self.flow.add(FlowNode {

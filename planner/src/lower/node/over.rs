@@ -15,8 +15,8 @@ use rainstorm_engine::wording::with_sql_types;
 
 use super::keyed::Ordered;
 use crate::lower::relation::Relation;
-use crate::lower::{Lowering, Share};
-use crate::stream::{Derived, Running, goes_by_arrival, unaliased};
+use crate::lower::{Coverage, Lowering};
+use crate::stream::{Derived, RunningCalls, goes_by_arrival, unaliased};
 
 impl Lowering<'_> {
     pub(in crate::lower) fn over(
@@ -33,10 +33,10 @@ impl Lowering<'_> {
         if calls.iter().any(|call| (&call.params.partition_by, &call.params.order_by) != by) {
             return internal_err!("a window with several orders");
         }
-        let running = Running::of(window, &below.properties);
+        let running = RunningCalls::of(window, &below.properties);
         let is_by_arrival = running.as_ref().is_some_and(|it| it.order_by.is_empty())
             || goes_by_arrival(&first.order_by, window.input.schema(), &below.properties);
-        if self.share == Share::Best && node.properties.bounded && !is_by_arrival {
+        if self.share == Coverage::Preferred && node.properties.bounded && !is_by_arrival {
             // Batch computes it once as well, and spares the bytes by which rows are kept in order.
             return self.refuse(node.plan);
         }
@@ -66,7 +66,7 @@ impl Lowering<'_> {
 
     fn running(
         &mut self,
-        running: Running,
+        running: RunningCalls,
         keys: &[Expr],
         outputs: &[FieldRef],
         below: &Derived<'_>,

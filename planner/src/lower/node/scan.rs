@@ -18,15 +18,15 @@ use crate::inspect::{describe, narrowed, source_options};
 use crate::lower::Lowering;
 use crate::lower::expr::physical;
 use crate::lower::flow::{Flow, FlowId, FlowKind, FlowNode, schema_of};
-use crate::lower::relation::{Layout, Place, Relation, field_of};
-use crate::lower::scan_site::Site;
+use crate::lower::relation::{Layout, Relation, Slot, field_of};
+use crate::lower::scan_site::ScanSite;
 use crate::lower::subexpression::{self, free_name, part_name};
 use crate::rewrite::can_fail;
 use crate::visit::Rewrite;
 
 impl Lowering<'_> {
     /// Lowers a place that reads a table.
-    pub(in crate::lower) fn site(&mut self, site: &Site) -> Result<Relation> {
+    pub(in crate::lower) fn site(&mut self, site: &ScanSite) -> Result<Relation> {
         let index = self
             .sites
             .find(site)
@@ -50,11 +50,11 @@ impl Lowering<'_> {
             let steps = later_steps(site, merged, self.flow.schema(node))?;
             (chain(&mut self.flow, node, steps), (0..site.columns.len()).collect())
         };
-        let columns = places.into_iter().map(Place::Node).collect();
+        let columns = places.into_iter().map(Slot::Node).collect();
         Ok(Relation { nodes: vec![node], columns, pending: None })
     }
 
-    fn source(&mut self, site: &Site) -> Result<FlowId> {
+    fn source(&mut self, site: &ScanSite) -> Result<FlowId> {
         let info = describe(&site.table)?;
         if !info.source {
             return Err(fail(unsupported(
@@ -126,8 +126,8 @@ fn cheapest(schema: &SchemaRef) -> SchemaRef {
 
 /// Returns what is done to a source's rows for one of its sites.
 fn later_steps(
-    site: &Site,
-    source: &Site,
+    site: &ScanSite,
+    source: &ScanSite,
     schema: &SchemaRef,
 ) -> Result<Vec<(OperatorSpec, SchemaRef)>> {
     let over_source = |expr: Expr| over_columns(expr, &source.columns, schema);
@@ -250,7 +250,7 @@ fn name_of(expr: &Expr) -> String {
 }
 
 /// Writes the watermark over the prepared columns.
-fn watermark(site: &Site, prepared: &SchemaRef) -> Result<Option<WatermarkSpec>> {
+fn watermark(site: &ScanSite, prepared: &SchemaRef) -> Result<Option<WatermarkSpec>> {
     let Some((time, expr)) = &site.watermark else { return Ok(None) };
     let place = |expr: &Expr| site.columns.iter().position(|column| column == expr);
     let time = place(time).ok_or_else(|| internal_datafusion_err!("the event time is not read"))?;

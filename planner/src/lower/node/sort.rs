@@ -9,7 +9,7 @@ use rainstorm_engine::graph::{ChangelogMode, LimitSpec, OperatorSpec, SortKey, S
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port};
 use crate::lower::relation::{Relation, field_of};
-use crate::lower::scan_site::Site;
+use crate::lower::scan_site::ScanSite;
 use crate::stream::Derived;
 
 impl Lowering<'_> {
@@ -53,7 +53,9 @@ impl Lowering<'_> {
     fn wanted(&mut self, input: &Derived<'_>, count: u64) -> Result<Relation> {
         match (input.plan, input.inputs.as_slice()) {
             (LogicalPlan::Sort(sort), [input]) => self.sort(sort, input, count),
-            (LogicalPlan::Projection(projection), [input]) if Site::of(input.plan).is_none() => {
+            (LogicalPlan::Projection(projection), [input])
+                if ScanSite::of(input.plan).is_none() =>
+            {
                 let rows = self.wanted(input, count)?;
                 self.projected(projection, rows)
             }

@@ -10,7 +10,7 @@ use rainstorm_engine::graph::{OperatorSpec, UnnestSpec};
 
 use crate::lower::Lowering;
 use crate::lower::flow::schema_of;
-use crate::lower::relation::{Place, Relation};
+use crate::lower::relation::{Relation, Slot};
 use crate::stream::Derived;
 
 impl Lowering<'_> {
@@ -37,7 +37,7 @@ impl Lowering<'_> {
             let field = Field::new(fields[*array].name(), element.data_type().clone(), true);
             fields[*array] = Arc::new(field);
         }
-        input.columns = (0..fields.len()).map(Place::Node).collect();
+        input.columns = (0..fields.len()).map(Slot::Node).collect();
         let keeps_nulls = unnest.options.null_handling != NullHandling::Drop;
         for node in &mut input.nodes {
             let spec = OperatorSpec::Unnest(UnnestSpec { arrays: arrays.clone(), keeps_nulls });

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
 };
 use sqlparser::tokenizer::Span;
 
-use super::{Alike, Equality, alike, call};
+use super::{Equality, Equivalence, call, equivalence};
 use crate::error::{fail, unsupported};
 use crate::stream::unaliased;
 
@@ -46,7 +46,7 @@ impl Equality {
         for expr in group_expr {
             groups.push(if let Expr::GroupingSet(set) = expr {
                 for expr in set.distinct_expr() {
-                    refuse_in_sets(alike(expr, input.schema())?)?;
+                    refuse_in_sets(equivalence(expr, input.schema())?)?;
                 }
                 expr.clone().map_children(&mut of_key)?.data
             } else {
@@ -180,7 +180,7 @@ impl Equality {
                     *arg = call(function, std::mem::take(arg));
                     kind = Call::Changed;
                 }
-            } else if alike(arg, schema)? == Some(Alike::Intervals) {
+            } else if equivalence(arg, schema)? == Some(Equivalence::Intervals) {
                 *arg = call(&self.key, std::mem::take(arg));
                 kind = Call::Key;
             }
@@ -190,11 +190,11 @@ impl Equality {
 }
 
 /// Refuses what would have to be made the same within GROUPING SETS.
-fn refuse_in_sets(alike: Option<Alike>) -> Result<()> {
-    let what = match alike {
-        Some(Alike::Intervals) => "an INTERVAL",
-        Some(Alike::NestedFloats) => "rows or arrays of DOUBLE",
-        Some(Alike::Floats) | None => return Ok(()),
+fn refuse_in_sets(equivalence: Option<Equivalence>) -> Result<()> {
+    let what = match equivalence {
+        Some(Equivalence::Intervals) => "an INTERVAL",
+        Some(Equivalence::NestedFloats) => "rows or arrays of DOUBLE",
+        Some(Equivalence::Floats) | None => return Ok(()),
     };
     let message = format!("GROUPING SETS, ROLLUP or CUBE of {what} is not supported");
     Err(fail(unsupported(Span::empty(), message)))

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::function::interval_length;
 
-use super::{Equality, alike, call, is_interval, is_of, refuse_holding};
+use super::{Equality, call, equivalence, is_interval, is_interval_type, refuse_holding};
 use crate::inspect::comparison::compared;
 use crate::visit::Rewrite;
 use crate::walk::is_correlated;
@@ -53,7 +53,11 @@ impl Equality {
     ///
     /// # Errors
     /// `Unsupported` where rows or arrays of intervals are compared.
-    pub(crate) fn of_expr(&self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    pub(crate) fn canonicalize_expr(
+        &self,
+        expr: Expr,
+        schema: &DFSchema,
+    ) -> Result<Transformed<Expr>> {
         match expr {
             Expr::ScalarFunction(function) => self.of_function(function, schema),
             Expr::InSubquery(mut test) => {
@@ -152,7 +156,7 @@ impl Equality {
         subquery: &mut Subquery,
         schema: &DFSchema,
     ) -> Result<bool> {
-        if alike(expr, schema)?.is_none() {
+        if equivalence(expr, schema)?.is_none() {
             return Ok(false);
         }
         self.as_operand(expr, schema)?;
@@ -187,10 +191,10 @@ impl Equality {
         if !has_intervals {
             // Of numbers that are equal GREATEST and LEAST may take either.
             let compares = name == "nullif" || !is_choice;
-            let make_same = if compares { Self::as_compared } else { Self::as_picked };
+            let canonicalize = if compares { Self::as_compared } else { Self::as_picked };
             let mut changed = false;
             for argument in &mut function.args {
-                changed |= make_same(self, argument, schema)?;
+                changed |= canonicalize(self, argument, schema)?;
             }
             if let Some(first) = self.first_of_nested(&function, schema) {
                 return Ok(Transformed::yes(first));
@@ -243,7 +247,7 @@ fn without_cast(expr: Expr, schema: &DFSchema) -> Expr {
 /// Returns the unit of the first expression that was a duration.
 fn unit_of(exprs: &[&mut Expr], schema: &DFSchema) -> Option<TimeUnit> {
     exprs.iter().find_map(|expr| match expr {
-        Expr::Cast(Cast { expr, field }) if is_of(field.data_type()) => {
+        Expr::Cast(Cast { expr, field }) if is_interval_type(field.data_type()) => {
             match expr.get_type(schema) {
                 Ok(DataType::Duration(unit)) => Some(unit),
                 _ => None,

@@ -50,7 +50,7 @@ pub(crate) struct Equality {
 
 /// Values that may be equal and not the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Alike {
+enum Equivalence {
     Intervals,
     Floats,
     /// Rows, arrays and maps that hold some.
@@ -80,7 +80,7 @@ impl Equality {
     ///
     /// # Errors
     /// `Unsupported` where rows or arrays of intervals are compared.
-    pub(crate) fn of_node(&self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    pub(crate) fn canonicalize_node(&self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         match plan {
             LogicalPlan::Aggregate(aggregate) => self.of_aggregate(aggregate),
             LogicalPlan::Window(window) => self.of_window(window),
@@ -115,27 +115,27 @@ impl Equality {
 
     /// Makes what is sorted by or looked for such that equal values are the same.
     fn as_compared(&self, key: &mut Expr, schema: &DFSchema) -> Result<bool> {
-        Ok(self.make_same(key, alike(key, schema)?))
+        Ok(self.canonicalize(key, equivalence(key, schema)?))
     }
 
     /// Does the same to one side of a comparison, which takes care of zeros that stand alone.
     fn as_operand(&self, key: &mut Expr, schema: &DFSchema) -> Result<bool> {
-        match alike(key, schema)? {
-            Some(Alike::Floats) => self.as_picked(key, schema),
-            alike => Ok(self.make_same(key, alike)),
+        match equivalence(key, schema)? {
+            Some(Equivalence::Floats) => self.as_picked(key, schema),
+            equivalence => Ok(self.canonicalize(key, equivalence)),
         }
     }
 
     /// Makes all NaN one among values that go by their size, and the zeros within rows and arrays, behind which more
     /// may decide.
     fn as_picked(&self, value: &mut Expr, schema: &DFSchema) -> Result<bool> {
-        let alike = alike(value, schema)?;
-        if alike == Some(Alike::NestedFloats) {
-            return Ok(self.make_same(value, alike));
+        let equivalence = equivalence(value, schema)?;
+        if equivalence == Some(Equivalence::NestedFloats) {
+            return Ok(self.canonicalize(value, equivalence));
         }
         let origin = if let Expr::Cast(cast) = &*value { &*cast.expr } else { &*value };
         let is_exact = origin.get_type(schema).is_ok_and(|of| of.is_integer() || of.is_decimal());
-        let changes = alike == Some(Alike::Floats)
+        let changes = equivalence == Some(Equivalence::Floats)
             && !(is_exact || value.as_literal().is_some() || is_call(value, &self.nans));
         if changes {
             *value = call(&self.nans, std::mem::take(value));
@@ -143,10 +143,10 @@ impl Equality {
         Ok(changes)
     }
 
-    fn make_same(&self, key: &mut Expr, alike: Option<Alike>) -> bool {
-        let function = match alike {
-            Some(Alike::Intervals) => &self.length,
-            Some(Alike::Floats | Alike::NestedFloats) => &self.floats,
+    fn canonicalize(&self, key: &mut Expr, equivalence: Option<Equivalence>) -> bool {
+        let function = match equivalence {
+            Some(Equivalence::Intervals) => &self.length,
+            Some(Equivalence::Floats | Equivalence::NestedFloats) => &self.floats,
             None => return false,
         };
         let changes = !is_call(key, function);
@@ -159,9 +159,9 @@ impl Equality {
     /// Returns the function that makes equal values of an expression the same one of them, unless
     /// that has been done.
     fn grouping(&self, expr: &Expr, schema: &DFSchema) -> Result<Option<&Arc<ScalarUDF>>> {
-        let function = match alike(expr, schema)? {
-            Some(Alike::Intervals) => &self.in_days,
-            Some(Alike::Floats | Alike::NestedFloats) => &self.floats,
+        let function = match equivalence(expr, schema)? {
+            Some(Equivalence::Intervals) => &self.in_days,
+            Some(Equivalence::Floats | Equivalence::NestedFloats) => &self.floats,
             None => return Ok(None),
         };
         Ok((!is_call(expr, function)).then_some(function))
@@ -189,7 +189,8 @@ impl Equality {
         let mut changed = false;
         for (left, right) in &mut join.on {
             // A duration beside an interval is cast to one before.
-            let kinds = [alike(left, join.left.schema())?, alike(right, join.right.schema())?];
+            let kinds =
+                [equivalence(left, join.left.schema())?, equivalence(right, join.right.schema())?];
             if kinds[0] == kinds[1] {
                 changed |= self.as_operand(left, join.left.schema())?;
                 changed |= self.as_operand(right, join.right.schema())?;
@@ -233,7 +234,7 @@ fn call(function: &Arc<ScalarUDF>, expr: Expr) -> Expr {
     Expr::ScalarFunction(ScalarFunction::new_udf(Arc::clone(function), vec![expr]))
 }
 
-fn is_of(data_type: &DataType) -> bool {
+fn is_interval_type(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Interval(IntervalUnit::MonthDayNano))
 }
 
@@ -245,21 +246,21 @@ fn is_call(expr: &Expr, function: &Arc<ScalarUDF>) -> bool {
 /// Tells whether an expression is an interval.
 fn is_interval(expr: &Expr, schema: &DFSchema) -> bool {
     // What has no type is complained about elsewhere.
-    expr.get_type(schema).is_ok_and(|data_type| is_of(&data_type))
+    expr.get_type(schema).is_ok_and(|data_type| is_interval_type(&data_type))
 }
 
 /// Tells which values that are compared may be equal and not the same.
 ///
 /// # Errors
 /// `Unsupported` where they are rows or arrays that hold intervals.
-fn alike(expr: &Expr, schema: &DFSchema) -> Result<Option<Alike>> {
+fn equivalence(expr: &Expr, schema: &DFSchema) -> Result<Option<Equivalence>> {
     refuse_holding(expr, schema)?;
     // What has no type is complained about elsewhere.
     let Ok(data_type) = expr.get_type(schema) else { return Ok(None) };
     Ok(match data_type {
-        interval if is_of(&interval) => Some(Alike::Intervals),
-        simple if simple.is_floating() => Some(Alike::Floats),
-        nested if holds_floats(&nested) => Some(Alike::NestedFloats),
+        interval if is_interval_type(&interval) => Some(Equivalence::Intervals),
+        simple if simple.is_floating() => Some(Equivalence::Floats),
+        nested if holds_floats(&nested) => Some(Equivalence::NestedFloats),
         _ => None,
     })
 }

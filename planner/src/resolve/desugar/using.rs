@@ -10,17 +10,17 @@ use crate::error::{SqlError, SqlErrorCode};
 use crate::resolve::Resolver;
 use crate::resolve::relation::constraint;
 use crate::resolve::scope::Scope;
-use crate::resolve::star::{self, Shown};
+use crate::resolve::star::{self, StarColumn};
 
 impl Resolver<'_> {
     /// Returns the columns that `*` gives of a join whose constraint is resolved, and spells that out if need be.
     pub(in crate::resolve) fn joined(
         &mut self,
         join: &mut Join,
-        left: Vec<Shown>,
-        right: Vec<Shown>,
+        left: Vec<StarColumn>,
+        right: Vec<StarColumn>,
         scope: &mut Scope<'_>,
-    ) -> Vec<Shown> {
+    ) -> Vec<StarColumn> {
         let operator = &mut join.join_operator;
         let keeps_right = matches!(
             operator,
@@ -41,7 +41,7 @@ impl Resolver<'_> {
         let span = join.relation.span();
         match condition(&names, [left, right], scope, span).filter(|_| is_whole) {
             Some(condition) => *constraint = JoinConstraint::On(condition),
-            None => self.errors.push(unspelled(span)),
+            None => self.errors.push(unsupported_using(span)),
         }
         scope.keys.extend(shown.iter().filter(|column| names.contains(&column.name)).cloned());
         shown
@@ -51,12 +51,12 @@ impl Resolver<'_> {
 /// Returns that the keys are equal; `None` unless each side has one column for each, which can be named.
 fn condition(
     names: &[String],
-    sides: [Vec<Shown>; 2],
+    sides: [Vec<StarColumn>; 2],
     scope: &Scope<'_>,
     span: Span,
 ) -> Option<Expr> {
     let [left, right] = sides;
-    let key = |side: &[Shown], name: &str| {
+    let key = |side: &[StarColumn], name: &str| {
         let mut found = side.iter().filter(|column| column.name == name);
         found.next().filter(|_| found.next().is_none())?.value(scope, span)
     };
@@ -69,7 +69,7 @@ fn condition(
 }
 
 /// Refuses such a join where its columns cannot be written out.
-pub(in crate::resolve) fn unspelled(span: Span) -> SqlError {
+pub(in crate::resolve) fn unsupported_using(span: Span) -> SqlError {
     let message = "a RIGHT or FULL JOIN by names needs named tables that have each key once";
     let help = "name them with AS, or write ON a.k = b.k, and COALESCE(a.k, b.k)";
     SqlError::at(SqlErrorCode::Unsupported, span, message).with_help(help)

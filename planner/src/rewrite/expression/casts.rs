@@ -18,7 +18,7 @@ use rainstorm_engine::function::ASSIGN;
 use crate::inspect::comparison::compares;
 
 /// Drops a cast that becomes needless when it is done to literals, or once BIGINTs have 19 digits.
-pub(in crate::rewrite) fn of_expr(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+pub(in crate::rewrite) fn eliminate_casts(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     if let Some(narrowed) = of_comparison(&expr, schema) {
         return Transformed::yes(narrowed);
     }

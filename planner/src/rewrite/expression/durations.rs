@@ -11,7 +11,10 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
 use crate::interval::interval_ms;
 
 /// Rewrites `timestamp ± interval`.
-pub(in crate::rewrite) fn of_expr(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+pub(in crate::rewrite) fn convert_intervals_to_durations(
+    expr: Expr,
+    schema: &DFSchema,
+) -> Transformed<Expr> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = &expr else {
         return Transformed::no(expr);
     };

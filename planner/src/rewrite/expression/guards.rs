@@ -14,13 +14,13 @@ use datafusion::logical_expr::{
 };
 
 use super::fallible::{can_fail, node_can_fail};
-use crate::normalize::chains::joined;
+use crate::normalize::chains::balanced_tree;
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
 
 /// What is asked of a truth value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum Demand {
     /// Its value, which may be null.
     Value,
     /// Whether it is true, as of a condition.
@@ -31,11 +31,13 @@ pub(crate) enum Asked {
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn guarded(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn guard_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.rewrite_up(|plan| {
         let is_condition = matches!(plan, LogicalPlan::Filter(_));
-        let asked = if is_condition { Asked::Truth } else { Asked::Value };
-        each_expression(plan, |expr, schema| Ok(Transformed::yes(lazy(expr, schema, asked)?)))
+        let asked = if is_condition { Demand::Truth } else { Demand::Value };
+        each_expression(plan, |expr, schema| {
+            Ok(Transformed::yes(guard_expression(expr, schema, asked)?))
+        })
     })?;
     Ok(rewritten.data)
 }
@@ -55,7 +57,7 @@ pub(crate) fn filtered(argument: Expr, filter: Option<&Expr>, schema: &DFSchema)
 ///
 /// # Errors
 /// None of its own.
-pub(crate) fn lazy(expr: Expr, schema: &DFSchema, asked: Asked) -> Result<Expr> {
+pub(crate) fn guard_expression(expr: Expr, schema: &DFSchema, asked: Demand) -> Result<Expr> {
     let is_lazy = |part: &Expr| match part {
         Expr::BinaryExpr(binary) => is_logic(binary.op),
         Expr::AggregateFunction(call) => call.params.filter.is_some(),
@@ -89,7 +91,7 @@ struct Walk<'a> {
 type Tried = (Expr, bool);
 
 impl Walk<'_> {
-    fn expr(&self, expr: Expr, asked: Asked) -> Result<Tried> {
+    fn expr(&self, expr: Expr, asked: Demand) -> Result<Tried> {
         match expr {
             Expr::BinaryExpr(BinaryExpr { left, op, right }) if is_logic(op) => {
                 let mut parts = Vec::new();
@@ -108,9 +110,11 @@ impl Walk<'_> {
                 };
                 let arms = when_then_expr
                     .into_iter()
-                    .map(|(when, then)| Ok((part(when, Asked::Truth)?, part(then, Asked::Value)?)))
+                    .map(|(when, then)| {
+                        Ok((part(when, Demand::Truth)?, part(then, Demand::Value)?))
+                    })
                     .collect::<Result<_>>()?;
-                let other = else_expr.map(|other| part(other, Asked::Value)).transpose()?;
+                let other = else_expr.map(|other| part(other, Demand::Value)).transpose()?;
                 Ok((Expr::Case(Case::new(None, arms, other)), fails))
             }
             Expr::AggregateFunction(mut call) if call.params.filter.is_some() => {
@@ -127,7 +131,7 @@ impl Walk<'_> {
             other => {
                 let mut fails = node_can_fail(&other, self.schema);
                 let mapped = other.map_children(|child| {
-                    let (child, child_fails) = self.expr(child, Asked::Value)?;
+                    let (child, child_fails) = self.expr(child, Demand::Value)?;
                     fails |= child_fails;
                     Ok(Transformed::yes(child))
                 })?;
@@ -146,16 +150,16 @@ impl Walk<'_> {
         let condition = filter.take();
         for arg in args.iter_mut().chain(order_by.iter_mut().map(|key| &mut key.expr)) {
             let guarded = filtered(std::mem::take(arg), condition.as_deref(), self.schema);
-            *arg = self.expr(guarded, Asked::Value)?.0;
+            *arg = self.expr(guarded, Demand::Value)?.0;
         }
-        let condition = condition.map(|condition| self.expr(*condition, Asked::Truth));
+        let condition = condition.map(|condition| self.expr(*condition, Demand::Truth));
         *filter = condition.transpose()?.map(|(condition, _)| Box::new(condition));
         Ok(())
     }
 
     /// Puts the parts of ANDs or of ORs together again, those guarded that can fail.
-    fn chain(&self, op: Operator, mut parts: Vec<Tried>, asked: Asked) -> Tried {
-        if op == Operator::And && asked == Asked::Truth {
+    fn chain(&self, op: Operator, mut parts: Vec<Tried>, asked: Demand) -> Tried {
+        if op == Operator::And && asked == Demand::Truth {
             // Conditions may come in any order, and are not in that in which they were written
             // where one query stands in another. Those that cannot fail guard the others.
             parts.sort_by_key(|(_, fails)| *fails);
@@ -165,17 +169,17 @@ impl Walk<'_> {
         let mut groups: Vec<Tried> = groups
             .map(|group| {
                 let parts = group.iter().map(|(part, _)| part.clone()).collect();
-                (joined(op, parts), group.iter().any(|(_, fails)| *fails))
+                (balanced_tree(op, parts), group.iter().any(|(_, fails)| *fails))
             })
             .collect();
-        if asked == Asked::Value
+        if asked == Demand::Value
             && groups.len() > DEEP_CHAIN
             && let Some(flat) = flat(op, &groups)
         {
             return (flat, true);
         }
         // What is asked for its truth alone is never written twice, and need not become deep.
-        while asked == Asked::Truth && groups.len() > DEEP_CHAIN {
+        while asked == Demand::Truth && groups.len() > DEEP_CHAIN {
             let mut rest = groups.into_iter();
             groups = Vec::new();
             while let Some(left) = rest.next() {
@@ -190,7 +194,7 @@ impl Walk<'_> {
         whole.unwrap_or_else(|| (literal(op == Operator::And), false))
     }
 
-    fn guarded(&self, op: Operator, left: Tried, right: Tried, asked: Asked) -> Tried {
+    fn guarded(&self, op: Operator, left: Tried, right: Tried, asked: Demand) -> Tried {
         let ((left, left_fails), (right, right_fails)) = (left, right);
         let both =
             if right_fails { self.guard(op, left, right, asked) } else { binary(left, op, right) };
@@ -198,9 +202,9 @@ impl Walk<'_> {
     }
 
     /// Evaluates the right side only where the left one does not say enough.
-    fn guard(&self, op: Operator, left: Expr, right: Expr, asked: Asked) -> Expr {
+    fn guard(&self, op: Operator, left: Expr, right: Expr, asked: Demand) -> Expr {
         let is_and = op == Operator::And;
-        if asked == Asked::Truth || !left.nullable(self.schema).unwrap_or(true) {
+        if asked == Demand::Truth || !left.nullable(self.schema).unwrap_or(true) {
             return if is_and {
                 case(left, right, literal(false))
             } else {
@@ -233,7 +237,7 @@ fn flat(op: Operator, parts: &[Tried]) -> Option<Expr> {
         let decided = decides(Box::new(part.clone()));
         (Box::new(decided), Box::new(literal(op == Operator::Or)))
     });
-    let all = joined(op, parts.iter().map(|(part, _)| part.clone()).collect());
+    let all = balanced_tree(op, parts.iter().map(|(part, _)| part.clone()).collect());
     Some(Expr::Case(Case::new(None, arms.collect(), Some(Box::new(all)))))
 }
 
@@ -288,10 +292,10 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(expr: Expr, asked: Asked, expected: &str) {
+    fn check(expr: Expr, asked: Demand, expected: &str) {
         let fields = ["a", "b"].map(|name| Field::new(name, DataType::Int32, name == "a"));
         let schema = DFSchema::try_from(Schema::new(fields.to_vec())).unwrap();
-        assert_eq!(lazy(expr, &schema, asked).unwrap().to_string(), expected);
+        assert_eq!(guard_expression(expr, &schema, asked).unwrap().to_string(), expected);
     }
 
     fn quotient() -> Expr {
@@ -302,12 +306,12 @@ mod tests {
     fn what_can_fail_is_evaluated_where_nothing_else_decides() {
         check(
             col("b").not_eq(lit(0)).and(quotient()),
-            Asked::Value,
+            Demand::Value,
             "CASE WHEN b != Int32(0) THEN a / b > Int32(1) ELSE Boolean(false) END",
         );
         check(
             col("b").eq(lit(0)).or(quotient()),
-            Asked::Value,
+            Demand::Value,
             "CASE WHEN b = Int32(0) THEN Boolean(true) ELSE a / b > Int32(1) END",
         );
     }
@@ -316,13 +320,13 @@ mod tests {
     fn nulls_on_the_left_are_nulls_of_the_whole() {
         check(
             col("a").gt(lit(0)).and(quotient()),
-            Asked::Value,
+            Demand::Value,
             "CASE WHEN a > Int32(0) IS NOT FALSE THEN a > Int32(0) AND a / b > Int32(1) ELSE \
              Boolean(false) END",
         );
         check(
             col("a").gt(lit(0)).and(quotient()),
-            Asked::Truth,
+            Demand::Truth,
             "CASE WHEN a > Int32(0) THEN a / b > Int32(1) ELSE Boolean(false) END",
         );
     }
@@ -331,7 +335,7 @@ mod tests {
     fn conditions_that_cannot_fail_come_first() {
         check(
             quotient().and(col("b").not_eq(lit(0))).and(col("a").gt(lit(0))),
-            Asked::Truth,
+            Demand::Truth,
             "CASE WHEN b != Int32(0) AND a > Int32(0) THEN a / b > Int32(1) ELSE Boolean(false) \
              END",
         );
@@ -343,7 +347,7 @@ mod tests {
             [Field::new("a", DataType::Int32, true), Field::new("b", DataType::Int32, true)];
         let schema = DFSchema::try_from(Schema::new(fields.to_vec())).unwrap();
         let chain = vec![quotient(); 800].into_iter().reduce(Expr::and).unwrap();
-        let text = lazy(chain, &schema, Asked::Truth).unwrap().to_string();
+        let text = guard_expression(chain, &schema, Demand::Truth).unwrap().to_string();
         assert_eq!(text.matches("a / b > Int32(1)").count(), 800);
         let (mut depth, mut deepest) = (0_usize, 0);
         for word in text.split(' ') {
@@ -361,13 +365,13 @@ mod tests {
     fn many_values_that_can_fail_are_looked_through_for_the_one_that_decides() {
         let chain = vec![quotient(); DEEP_CHAIN + 1].into_iter().reduce(Expr::or).unwrap();
         let arms = "WHEN a / b > Int32(1) IS TRUE THEN Boolean(true) ".repeat(DEEP_CHAIN + 1);
-        check(chain.clone(), Asked::Value, &format!("CASE {arms}ELSE {chain} END"));
+        check(chain.clone(), Demand::Value, &format!("CASE {arms}ELSE {chain} END"));
     }
 
     #[test]
     fn what_cannot_fail_stays_as_it_is() {
         let third = (col("a") / lit(3)).gt(lit(1));
         let both = col("b").not_eq(lit(0)).and(third).and(col("a").gt(lit(0)));
-        check(both, Asked::Value, "b != Int32(0) AND a / Int32(3) > Int32(1) AND a > Int32(0)");
+        check(both, Demand::Value, "b != Int32(0) AND a / Int32(3) > Int32(1) AND a > Int32(0)");
     }
 }

@@ -11,14 +11,14 @@ use rainstorm_engine::function::staged_call;
 
 use crate::bind::{StagedExpression, TypedStep};
 use crate::check::sizes::with_checked_columns;
-use crate::rewrite::{Asked, Simplify, lazy, run};
+use crate::rewrite::{Demand, Simplify, guard_expression, run};
 use crate::walk::{has_expression, walk};
 
 /// Compiles the staged expressions of a plan whose types are coerced.
 ///
 /// # Errors
 /// A constant in a step that cannot be computed.
-pub(in crate::rewrite) fn compiled(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(in crate::rewrite) fn compile_staged_expressions(plan: LogicalPlan) -> Result<LogicalPlan> {
     if !has_expression(&plan, |expr| StagedExpression::of(expr).is_some())? {
         return Ok(plan);
     }
@@ -42,5 +42,9 @@ fn simplified(step: &TypedStep) -> Result<Expr> {
     let expr = with_checked_columns(step.expr.clone(), &step.input)?;
     let query = Projection::try_new(vec![expr], Arc::new(LogicalPlan::EmptyRelation(rows)))?;
     let query = run(vec![Arc::new(Simplify::default())], LogicalPlan::Projection(query))?;
-    lazy(query.expressions().swap_remove(0).unalias_nested().data, &step.input, Asked::Value)
+    guard_expression(
+        query.expressions().swap_remove(0).unalias_nested().data,
+        &step.input,
+        Demand::Value,
+    )
 }

@@ -17,7 +17,7 @@ use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
 use crate::inspect::Lineage;
-use crate::normalize::nondeterministic::draws;
+use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::rewrite::Inlined;
 
 /// Pushes filters down as DataFusion does, where that is right.
@@ -43,7 +43,7 @@ impl OptimizerRule for PushDownFilters {
             return Ok(Transformed::no(plan));
         }
         let (plan, costly) = without_costly_conditions(plan);
-        let (plan, mut drawn) = Drawn::taken_off(plan);
+        let (plan, mut drawn) = Nondeterministic::taken_off(plan);
         drawn.above.extend(costly);
         self.0.rewrite(plan, config)?.map_data(|plan| drawn.put_back(plan))
     }
@@ -79,7 +79,8 @@ fn merged(plan: LogicalPlan) -> LogicalPlan {
     while let LogicalPlan::Filter(below) = filter.input.as_ref() {
         let known = split_conjunction(&below.predicate);
         let added = split_conjunction_owned(filter.predicate).into_iter();
-        let added = added.filter(|condition| is_draw(condition) || !known.contains(&condition));
+        let added =
+            added.filter(|condition| is_nondeterministic(condition) || !known.contains(&condition));
         filter.predicate = added.fold(below.predicate.clone(), Expr::and);
         filter.input = Arc::clone(&below.input);
     }
@@ -112,17 +113,19 @@ fn one_zero(literal: Expr) -> Expr {
 
 /// Conditions that are met by chance, which stay where they are.
 #[derive(Debug, Default)]
-struct Drawn {
+struct Nondeterministic {
     /// Of a filter.
     above: Vec<Expr>,
     /// Of the join that it filters, or that the plan is.
     on: Vec<Expr>,
 }
 
-impl Drawn {
+impl Nondeterministic {
     fn taken_off(plan: LogicalPlan) -> (LogicalPlan, Self) {
         match plan {
-            LogicalPlan::Join(mut join) if join.filter.as_ref().is_some_and(has_draws) => {
+            LogicalPlan::Join(mut join)
+                if join.filter.as_ref().is_some_and(has_nondeterministic) =>
+            {
                 let (on, others) = parted(join.filter.take());
                 join.filter = conjunction(others);
                 (LogicalPlan::Join(join), Self { above: Vec::new(), on })
@@ -133,7 +136,7 @@ impl Drawn {
                     let (join, drawn) = Self::taken_off(Arc::unwrap_or_clone(filter.input));
                     (filter.input, on) = (Arc::new(join), drawn.on);
                 }
-                if !has_draws(&filter.predicate) {
+                if !has_nondeterministic(&filter.predicate) {
                     return (LogicalPlan::Filter(filter), Self { above: Vec::new(), on });
                 }
                 let (above, others) = parted(Some(filter.predicate));
@@ -160,17 +163,21 @@ impl Drawn {
 }
 
 /// Tells whether a condition is met by chance, or by the time alone.
-fn is_draw(condition: &Expr) -> bool {
-    condition.is_volatile() && (condition.column_refs().is_empty() || !draws(condition).is_empty())
+fn is_nondeterministic(condition: &Expr) -> bool {
+    condition.is_volatile()
+        && (condition.column_refs().is_empty() || !nondeterministic_calls(condition).is_empty())
 }
 
-fn has_draws(predicate: &Expr) -> bool {
-    split_conjunction(predicate).into_iter().any(is_draw)
+fn has_nondeterministic(predicate: &Expr) -> bool {
+    split_conjunction(predicate).into_iter().any(is_nondeterministic)
 }
 
 /// Parts conditions that are met by chance from the others.
 fn parted(predicate: Option<Expr>) -> (Vec<Expr>, Vec<Expr>) {
-    predicate.map_or_else(Vec::new, split_conjunction_owned).into_iter().partition(is_draw)
+    predicate
+        .map_or_else(Vec::new, split_conjunction_owned)
+        .into_iter()
+        .partition(is_nondeterministic)
 }
 
 /// Gives a join, of which rows may be filtered, a further condition.

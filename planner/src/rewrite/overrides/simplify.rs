@@ -18,8 +18,8 @@ use datafusion::optimizer::simplify_expressions::{ExprSimplifier, SimplifyExpres
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use sqlparser::tokenizer::Span;
 
-use crate::error::{drawn_twice, fail};
-use crate::normalize::nondeterministic::draws;
+use crate::error::{fail, nondeterministic_twice};
+use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
 
 /// What stands for a list, before its number.
@@ -84,9 +84,9 @@ impl Simplify {
 
 /// Refuses a call of RANDOM or UUID that has been copied, where it could not be made a column before.
 fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
-    let calls = draws(expr);
+    let calls = nondeterministic_calls(expr);
     if calls.iter().enumerate().any(|(place, call)| calls[..place].contains(call)) {
-        return Err(fail(drawn_twice(Span::empty())));
+        return Err(fail(nondeterministic_twice(Span::empty())));
     }
     Ok(TreeNodeRecursion::Continue)
 }

@@ -20,7 +20,7 @@ use crate::visit::Rewrite;
 ///
 /// # Errors
 /// Those of the rules.
-pub(in crate::rewrite) fn hidden_from(
+pub(in crate::rewrite) fn hide_unnest_keys(
     plan: LogicalPlan,
     rules: impl FnOnce(LogicalPlan) -> Result<LogicalPlan>,
 ) -> Result<LogicalPlan> {
