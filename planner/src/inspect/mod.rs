@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use rainstorm_engine::connector::ConnectorInfo;
 use rainstorm_engine::connector::datagen::FIELD_OPTIONS_PREFIX;
-use rainstorm_engine::connector::{self, TableOptions};
+use rainstorm_engine::connector::{self};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::fields::{leaf, narrowed};
@@ -21,23 +21,12 @@ use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::types::declared_length;
 
-/// Returns a table as its connector sees it.
-pub(crate) fn table_options(table: &TableDefinition) -> TableOptions {
-    TableOptions {
-        table: table.name.clone(),
-        options: table.options.clone(),
-        table_schema: table.physical_schema(),
-        partition_by: table.physical_indices(&table.partitioned_by),
-        primary_key: table.physical_indices(&table.primary_key),
-    }
-}
-
 /// Tells what a table's connector can do.
 ///
 /// # Errors
 /// `InvalidOption` where the connector refuses the table's options.
 pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
-    connector::describe(&table.connector, &table_options(table)).map_err(|error| {
+    connector::describe(&table.connector, &table.connector_options()).map_err(|error| {
         let message = format!("table '{}': {error}", table.name);
         fail(SqlError::at(SqlErrorCode::InvalidOption, Span::empty(), message))
     })
@@ -45,7 +34,7 @@ pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
 
 /// Tells whether a table's source applies a condition over its columns itself.
 pub(crate) fn enforces(table: &TableDefinition, condition: &Expr) -> bool {
-    connector::enforces(&table.connector, &table_options(table), condition)
+    connector::enforces(&table.connector, &table.connector_options(), condition)
 }
 
 /// Tells whether a table does something by the watermark of the rows that are written into it.

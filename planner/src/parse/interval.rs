@@ -14,6 +14,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
+use super::SUGGESTION;
 use super::tree::{call, named_type};
 use crate::error::suggest;
 use crate::interval::interval_ms;
@@ -63,8 +64,7 @@ fn no_unit(text: &str, parser: &Parser) -> Result<Expr, ParserError> {
         Token::Word(word) => suggest(&word.value, UNITS.iter().copied()),
         _ => None,
     };
-    let suggestion =
-        suggestion.map_or_else(String::new, |unit| format!("; did you mean '{unit}'?"));
+    let suggestion = suggestion.map_or_else(String::new, |unit| format!("{SUGGESTION}'{unit}'?"));
     Err(ParserError::ParserError(format!(
         "Expected: a unit of time after INTERVAL '{text}', found: {}{suggestion}{}",
         found.token, found.span.start

@@ -417,6 +417,13 @@ const CLAUSES: &[&str] = &[
     "SETTINGS",
 ];
 
+// `ParserError` holds only a string, so the dialect's own errors carry their parts behind these
+// markers until they become a `SqlError`.
+/// Separates a message from a quoted suggestion.
+const SUGGESTION: &str = "; did you mean ";
+/// Precedes the name of an unknown type.
+const UNKNOWN_TYPE: &str = "there is no type '";
+
 impl From<ParserError> for SqlError {
     /// sqlparser writes the place into its message; it is taken out again.
     fn from(error: ParserError) -> Self {
@@ -425,7 +432,7 @@ impl From<ParserError> for SqlError {
             ParserError::RecursionLimitExceeded => "expression is nested too deeply".to_owned(),
         };
         let (text, location) = split_location(&text);
-        let (message, help) = match text.split_once("; did you mean ") {
+        let (message, help) = match text.split_once(SUGGESTION) {
             Some((message, name)) => (message, Some(format!("did you mean {name}"))),
             None => (text, None),
         };
@@ -441,7 +448,7 @@ impl From<ParserError> for SqlError {
         let found = message.split_once(", found: ").map(|(_, found)| found.to_owned());
         let mut error = Self::at_location(SqlErrorCode::Parse, location, message);
         error.help = help;
-        if let Some((_, name)) = error.message.split_once("there is no type '") {
+        if let Some((_, name)) = error.message.split_once(UNKNOWN_TYPE) {
             error.length = name.trim_end_matches('\'').chars().count().max(1);
         }
         if let Some(found) = found {

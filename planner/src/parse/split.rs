@@ -9,7 +9,7 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 /// Splits a script into the tokens of its statements, without white space, comments that are no
 /// hints and the semicolons between them.
 pub(crate) fn split(text: &str) -> Result<Vec<Vec<TokenWithSpan>>, SqlErrors> {
-    let tokens = tokenize(text)?;
+    let tokens = tokenize(text).map_err(|failure| failure.error)?;
     let mut statements = vec![Statement::default()];
     for token in tokens {
         if token.token == Token::SemiColon && !statements.last().is_some_and(Statement::is_open) {
@@ -40,25 +40,37 @@ pub(crate) fn is_complete(text: &str) -> bool {
             }
             ends && open.tokens.is_empty()
         }
-        Err(error) => !error.0.iter().any(|error| error.message.starts_with("unterminated")),
+        Err(failure) => !failure.is_unterminated,
     }
 }
 
-fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, SqlErrors> {
+/// A failure of the tokenizer.
+struct TokenizeError {
+    error: SqlError,
+    /// Whether the input ends inside a string, a quoted identifier or a comment.
+    is_unterminated: bool,
+}
+
+fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, TokenizeError> {
     let mut tokenizer = Tokenizer::new(&RainstormDialect, text);
     let mut tokens = Vec::new();
     tokenizer.tokenize_with_location_into_buf(&mut tokens).map_err(|error| {
         if let Some(cut) = hint::cut_short(&tokens) {
-            return cut;
+            return TokenizeError { error: cut, is_unterminated: false };
         }
-        let message = match error.message.as_str() {
-            message if message.contains("Expected close") => "unterminated name".to_owned(),
-            "Unterminated string literal" => "unterminated text".to_owned(),
-            message if message.starts_with("Unterminated") => message.replacen('U', "u", 1),
-            message if message.contains("EOF") => "unterminated comment".to_owned(),
-            message => message.to_owned(),
+        // sqlparser's errors have no kind, only a message.
+        let unterminated = match error.message.as_str() {
+            message if message.contains("Expected close") => Some("quoted identifier"),
+            message if let Some(what) = message.strip_prefix("Unterminated ") => Some(what),
+            message if message.contains("EOF") => Some("comment"),
+            _ => None,
         };
-        SqlError::at_location(SqlErrorCode::Parse, error.location, message)
+        let message = unterminated
+            .map_or_else(|| error.message.clone(), |what| format!("unterminated {what}"));
+        TokenizeError {
+            error: SqlError::at_location(SqlErrorCode::Parse, error.location, message),
+            is_unterminated: unterminated.is_some(),
+        }
     })?;
     tokens.retain(|TokenWithSpan { token, .. }| {
         is_hint(token) || !matches!(token, Token::Whitespace(_) | Token::EOF)

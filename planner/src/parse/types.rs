@@ -11,6 +11,7 @@ use sqlparser::tokenizer::{Location, Token, Tokenizer};
 
 use super::dialect::RainstormDialect;
 use super::split::adapt_tokens;
+use super::{SUGGESTION, UNKNOWN_TYPE};
 use crate::error::suggest;
 
 /// Names of types, for suggestions.
@@ -173,8 +174,8 @@ pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
 
 fn unknown_type<T>(name: &str, location: Location) -> Result<T, ParserError> {
     let hint = suggest(name, TYPE_NAMES.iter().copied())
-        .map_or_else(String::new, |known| format!("; did you mean '{known}'?"));
-    Err(ParserError::ParserError(format!("there is no type '{name}'{hint}{location}")))
+        .map_or_else(String::new, |known| format!("{SUGGESTION}'{known}'?"));
+    Err(ParserError::ParserError(format!("{UNKNOWN_TYPE}{name}'{hint}{location}")))
 }
 
 fn parse_decimal(parser: &mut Parser) -> Result<DataType, ParserError> {

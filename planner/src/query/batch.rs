@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::FieldRef;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ScalarValue, TableReference, internal_err};
-use datafusion::error::Result;
+use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
 use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -20,7 +20,7 @@ use sqlparser::tokenizer::Span;
 
 use super::{arrival, constants};
 use crate::catalog::CatalogTable;
-use crate::error::{fail, unsupported};
+use crate::error::{SqlErrors, fail, unsupported};
 use crate::inspect::{enforces, source_options};
 use crate::lower::{free_name, part_name, physical};
 use crate::rewrite::{self, batch_rules, correlated, guard_plan, last_taken_number, nested_fields};
@@ -37,12 +37,52 @@ pub(crate) struct BatchPlan {
     pub(crate) query: Arc<BatchQuery>,
 }
 
+/// The reason why the batch engine cannot run a query.
+#[derive(Debug)]
+pub(super) enum BatchError {
+    /// The query needs a feature of the streaming engine, such as a window.
+    StreamingOnly(SqlErrors),
+    /// The query is invalid, or unsupported for another reason.
+    Other(SqlErrors),
+}
+
+impl BatchError {
+    pub(super) fn errors(&self) -> &SqlErrors {
+        let (Self::StreamingOnly(errors) | Self::Other(errors)) = self;
+        errors
+    }
+}
+
+impl From<SqlErrors> for BatchError {
+    fn from(errors: SqlErrors) -> Self {
+        Self::Other(errors)
+    }
+}
+
+impl From<BatchError> for SqlErrors {
+    fn from(error: BatchError) -> Self {
+        let (BatchError::StreamingOnly(errors) | BatchError::Other(errors)) = error;
+        errors
+    }
+}
+
 impl BatchPlan {
     /// Plans a query whose types are coerced.
     ///
     /// # Errors
     /// `Unsupported`, with the construct's name.
-    pub(super) fn of(plan: LogicalPlan, settings: &Settings) -> Result<Self> {
+    pub(super) fn of(
+        plan: LogicalPlan,
+        settings: &Settings,
+        diagnose: impl Fn(DataFusionError) -> SqlErrors,
+    ) -> Result<Self, BatchError> {
+        refuse_streaming(&plan)
+            .and_then(|()| refuse_second_reading(&plan))
+            .map_err(|error| BatchError::StreamingOnly(diagnose(error)))?;
+        Ok(Self::optimize(plan, settings).map_err(diagnose)?)
+    }
+
+    fn optimize(plan: LogicalPlan, settings: &Settings) -> Result<Self> {
         // Guards come after DataFusion's rules, which would undo them.
         let optimized =
             guard_plan(with_names_of_parts(optimized(&plan)?, last_taken_number(&plan)?)?)?;
@@ -190,8 +230,6 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// Optimises a plan, and refuses what is left of subqueries once DataFusion has made joins of
 /// those that it can.
 fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
-    refuse_streaming(plan)?;
-    refuse_second_reading(plan)?;
     let optimized = rewrite::run(batch_rules(plan)?, plan.clone())?;
     let mut left = None;
     optimized.apply_with_subqueries(|node| {
@@ -205,7 +243,7 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
                     && !is_leaf
                     && !schema.has_column(column)
                 {
-                    left = left.or(Some("OUTER"));
+                    left = left.or(Some(Leftover::OuterReference));
                 }
                 Ok(TreeNodeRecursion::Continue)
             })
@@ -213,14 +251,14 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
     })?;
     let (what, help) = match left {
         None => return Ok(optimized),
-        Some("OUTER") if has_unnest(plan)? => (
+        Some(Leftover::OuterReference) if has_unnest(plan)? => (
             "UNNEST of another table's column in FROM",
             "write UNNEST(…) into the SELECT list of the table that has the column",
         ),
-        Some("OUTER") if has_lateral(&optimized)? => ("LATERAL", "use a join"),
-        Some("OUTER") => return Err(correlated()),
-        Some("ANY") => ("this condition on ANY or ALL of a query", "use a join"),
-        Some(_) => ("EXISTS or IN with a query in this place", "use a join"),
+        Some(Leftover::OuterReference) if has_lateral(&optimized)? => ("LATERAL", "use a join"),
+        Some(Leftover::OuterReference) => return Err(correlated()),
+        Some(Leftover::SetComparison) => ("this condition on ANY or ALL of a query", "use a join"),
+        Some(Leftover::ExistsOrIn) => ("EXISTS or IN with a query in this place", "use a join"),
     };
     Err(fail(unsupported(Span::empty(), format!("{what} is not supported")).with_help(help)))
 }
@@ -265,11 +303,19 @@ fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
     Ok(())
 }
 
-fn subquery(expr: &Expr) -> Option<&'static str> {
+/// A part of a subquery that decorrelation did not remove.
+#[derive(Clone, Copy)]
+enum Leftover {
+    OuterReference,
+    ExistsOrIn,
+    SetComparison,
+}
+
+fn subquery(expr: &Expr) -> Option<Leftover> {
     match expr {
-        Expr::OuterReferenceColumn(..) => Some("OUTER"),
-        Expr::Exists(_) | Expr::InSubquery(_) => Some("EXISTS"),
-        Expr::SetComparison(_) => Some("ANY"),
+        Expr::OuterReferenceColumn(..) => Some(Leftover::OuterReference),
+        Expr::Exists(_) | Expr::InSubquery(_) => Some(Leftover::ExistsOrIn),
+        Expr::SetComparison(_) => Some(Leftover::SetComparison),
         _ => None,
     }
 }

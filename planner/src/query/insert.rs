@@ -120,8 +120,9 @@ impl BoundInsert {
         };
         let batch = || {
             let bound = batch::without_time(bound.clone()).map_err(place)?;
-            let plan = BatchPlan::of(assigned(bound, Engine::Batch)?, settings)
-                .map_err(|error| from_datafusion_in(&error, &*insert.source))?;
+            let plan = BatchPlan::of(assigned(bound, Engine::Batch)?, settings, |error| {
+                from_datafusion_in(&error, &*insert.source)
+            })?;
             Ok(made(Planned::Batch(plan)))
         };
         let chosen = choose(settings.runtime_mode(), &inputs, false, stream, batch)?;

@@ -75,8 +75,9 @@ fn select(
     let batch = || {
         let plan = batch::without_time(bound.clone())
             .and_then(|plan| analyze(plan, Engine::Batch, context));
-        BatchPlan::of(plan.map_err(place)?, &context.session.settings)
-            .map_err(|error| from_datafusion_in(&error, query))
+        BatchPlan::of(plan.map_err(place)?, &context.session.settings, |error| {
+            from_datafusion_in(&error, query)
+        })
     };
     choose(mode, &inputs, inputs.are_files, stream, batch)
 }

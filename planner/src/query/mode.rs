@@ -7,6 +7,7 @@ use rainstorm_engine::connector::comes_once;
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
+use super::batch::BatchError;
 use crate::bind::counts_copies;
 use crate::catalog::CatalogTable;
 use crate::error::{SqlErrorCode, SqlErrors, unsupported};
@@ -129,7 +130,7 @@ pub(super) fn choose<S, B>(
     inputs: &Inputs,
     prefers_batch: bool,
     stream: impl Fn(Coverage) -> Result<S, SqlErrors>,
-    batch: impl FnOnce() -> Result<B, SqlErrors>,
+    batch: impl FnOnce() -> Result<B, BatchError>,
 ) -> Result<Planned<S, B>, SqlErrors> {
     match (mode, &inputs.unbounded) {
         // A stream accepts these only if the changelog's rows come all at its end, in no order.
@@ -146,8 +147,8 @@ pub(super) fn choose<S, B>(
             let help = "SET 'execution.runtime-mode' = 'streaming', or bound its number of rows";
             Err(unsupported(Span::empty(), message).with_help(help).into())
         }
-        (RuntimeMode::Batch, None) => batch().map(Planned::Batch),
-        (RuntimeMode::Automatic, None) if prefers_batch => match batch() {
+        (RuntimeMode::Batch, None) => Ok(Planned::Batch(batch()?)),
+        (RuntimeMode::Automatic, None) if prefers_batch => match batch().map_err(SqlErrors::from) {
             Err(refused) if is_unsupported(&refused) => {
                 stream(Coverage::All).map(Planned::Stream).map_err(|_| refused)
             }
@@ -161,10 +162,10 @@ pub(super) fn choose<S, B>(
                 }
             }
             match batch() {
-                Err(other) if is_unsupported(&other) => stream(Coverage::All)
+                Err(other) if is_unsupported(other.errors()) => stream(Coverage::All)
                     .map(Planned::Stream)
                     .map_err(|refused| with_other_reason(refused, &other)),
-                planned => planned.map(Planned::Batch),
+                planned => Ok(Planned::Batch(planned?)),
             }
         }
     }
@@ -174,7 +175,7 @@ pub(super) fn choose<S, B>(
 fn with_way_out<B>(
     mut refused: SqlErrors,
     inputs: &Inputs,
-    batch: impl FnOnce() -> Result<B, SqlErrors>,
+    batch: impl FnOnce() -> Result<B, BatchError>,
 ) -> SqlErrors {
     if !is_unsupported(&refused) || batch().is_err() {
         return refused;
@@ -193,10 +194,9 @@ fn with_way_out<B>(
 }
 
 /// Says why batch does not answer a query either, where that is all that keeps it from trying.
-fn with_other_reason(mut refused: SqlErrors, batch: &SqlErrors) -> SqlErrors {
-    let Some(reason) = batch.0.iter().find(|error| error.message.ends_with("in batch mode")) else {
-        return refused;
-    };
+fn with_other_reason(mut refused: SqlErrors, batch: &BatchError) -> SqlErrors {
+    let BatchError::StreamingOnly(SqlErrors(reasons)) = batch else { return refused };
+    let Some(reason) = reasons.first() else { return refused };
     for error in refused.0.iter_mut().filter(|error| error.help.is_none()) {
         error.help = Some(format!("this is about streams, and {}", reason.message));
     }

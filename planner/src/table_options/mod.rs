@@ -111,7 +111,7 @@ fn check_changelog(
 
 fn wrong_mode(table: &TableDefinition) -> Option<&'static str> {
     table.options.get(CHANGELOG_MODE).filter(|mode| !mode.eq_ignore_ascii_case("all"))?;
-    let columns = crate::inspect::table_options(table);
+    let columns = table.connector_options();
     let faults = [
         (!table.has_upserts(), "'changelog.mode' is 'all' or 'upsert'"),
         (table.lines().is_none(), "upserts need a 'changelog.column'"),

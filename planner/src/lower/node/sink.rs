@@ -15,7 +15,7 @@ use rainstorm_engine::graph::{
 
 use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
-use crate::inspect::{describe, table_options};
+use crate::inspect::describe;
 use crate::lower::Lowering;
 use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::Relation;
@@ -50,7 +50,7 @@ impl Lowering<'_> {
             ..sink_of(table, overwrite)
         };
         // All changes of one key go through one writer, in their order.
-        let primary_key = table_options(table).primary_key;
+        let primary_key = table.connector_options().primary_key;
         let keyed = changelog == ChangelogMode::Retract && !primary_key.is_empty();
         if keyed && table.has_upserts() {
             nodes = self.latest_of_keys(nodes, &primary_key, plan.schema())?;
@@ -231,7 +231,7 @@ fn takes(table: &TableDefinition) -> Result<Option<SinkMode>> {
 
 /// Returns the sink of a table that takes insertions.
 fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> SinkSpec {
-    let mut options = table_options(table);
+    let mut options = table.connector_options();
     if let Some(clause) = overwrite {
         clause.add_to(&mut options.options);
     }
