@@ -213,8 +213,8 @@ pub(crate) fn fail(error: impl std::error::Error + Send + Sync + 'static) -> Dat
 
 /// Refuses an expression that would have a call of RANDOM or UUID twice, with two values.
 pub(crate) fn nondeterministic_twice(span: Span) -> SqlError {
-    unsupported(span, "RANDOM or UUID is not supported where its value is needed twice")
-        .with_help("select it as a column first")
+    unsupported(span, "RANDOM or UUID is not supported in an expression that evaluates it twice")
+        .with_help("compute it as a column of a subquery first")
 }
 
 /// Makes a complaint about SQL that is understood but not supported.

@@ -30,7 +30,7 @@ pub(crate) fn catalog(functions: &Registry, script: &str) -> Result<Catalog, Sql
         let Some(kind) = created_kind(&attempt.tokens) else {
             let span = attempt.tokens.first().map(|token| token.span);
             let span = span.unwrap_or_else(Span::empty);
-            let message = "a catalog consists of CREATE statements";
+            let message = "a stored catalog can contain only CREATE statements";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message).into());
         };
         if let Err(errors) = define(&definer, &mut session, &attempt) {

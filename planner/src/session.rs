@@ -62,7 +62,7 @@ impl Session {
     /// Says why a name is not known, where its definition could not be read back.
     pub(crate) fn unreadable(&self, kind: ObjectKind, name: &str) -> Option<String> {
         let unreadable = self.catalog.unreadable().find(|found| found.is_named(kind, name))?;
-        Some(format!("its definition could not be read back: {}", unreadable.reason))
+        Some(format!("its stored definition could not be loaded: {}", unreadable.reason))
     }
 
     /// Returns the names of all tables and views, sorted, each once.

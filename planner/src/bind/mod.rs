@@ -192,7 +192,7 @@ impl<'a> Binder<'a> {
             let expr = self.expression(expr, plan.schema())?;
             let column = plan.schema().columns().into_iter().find(|column| column.name == *time);
             let Some(column) = column else {
-                return plan_err!("the watermark's column '{time}' is not there");
+                return plan_err!("the watermark column '{time}' does not exist");
             };
             plan = plan_of(Watermark { input: plan, time: Expr::Column(column), expr });
         }
@@ -210,7 +210,7 @@ impl<'a> Binder<'a> {
     fn view(&self, view: &ViewDefinition) -> Result<Arc<dyn TableSource>> {
         let name = view.name.clone();
         if self.open_views.borrow().contains(&name) {
-            let message = format!("view '{name}' is built on itself");
+            let message = format!("view '{name}' refers to itself");
             let span = view.query.span();
             return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, span, message)));
         }
@@ -231,7 +231,7 @@ impl<'a> Binder<'a> {
         let columns = plan.schema().columns();
         if columns.len() != view.columns.len() {
             return plan_err!(
-                "view '{}' names {} columns, its query has {}",
+                "view '{}' names {} columns, but its query has {}",
                 view.name,
                 view.columns.len(),
                 columns.len()

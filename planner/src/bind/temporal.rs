@@ -55,7 +55,7 @@ fn time_name(time: &SqlExpr) -> Result<String> {
         }
         other => Err(fail(
             unsupported(other.span(), "FOR SYSTEM_TIME AS OF an expression is not supported")
-                .with_help("give a column that is PROCTIME()"),
+                .with_help("use a column declared AS PROCTIME()"),
         )),
     }
 }
@@ -87,14 +87,16 @@ fn check_time(left: &LogicalPlan, time: &str) -> Result<()> {
         Some(TimeColumn::Processing) => Ok(()),
         Some(TimeColumn::Event) => Err(fail(
             unsupported(Span::empty(), "a temporal join by event time is not supported")
-                .with_help("join as of a column that is PROCTIME()"),
+                .with_help("use FOR SYSTEM_TIME AS OF a column declared AS PROCTIME()"),
         )),
         Some(TimeColumn::Window(..)) | None => Err(fail(
             unsupported(
                 Span::empty(),
-                format!("FOR SYSTEM_TIME AS OF {time}, which is no processing time"),
+                format!(
+                    "FOR SYSTEM_TIME AS OF {time}: the column is not a processing-time attribute"
+                ),
             )
-            .with_help("declare a column AS PROCTIME() and join as of that"),
+            .with_help("declare a column AS PROCTIME() and use it here"),
         )),
     }
 }

@@ -150,7 +150,7 @@ pub(crate) fn check_generated_length(name: &str, args: &[Expr]) -> Result<()> {
         return Ok(());
     }
     let name = name.to_uppercase();
-    let message = format!("{name} would make a text of more than {MAX_LENGTH} bytes");
+    let message = format!("{name} would return a string of more than {MAX_LENGTH} bytes");
     Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message)))
 }
 
@@ -182,9 +182,9 @@ pub(crate) fn check_row_count_argument(name: &str, args: &[Expr]) -> Result<()> 
     let number = value.as_ref().filter(|value| value.data_type().is_integer() && !value.is_null());
     let number = number.and_then(|value| value.to_string().parse::<i128>().ok());
     let wanted = match takes {
-        Takes::Any => "a whole number",
-        Takes::OtherThanZero => "a whole number other than 0",
-        Takes::Positive => "a positive whole number",
+        Takes::Any => "an integer",
+        Takes::OtherThanZero => "a nonzero integer",
+        Takes::Positive => "a positive integer",
     };
     let fits = number.is_some_and(|number| match takes {
         Takes::Any => true,
@@ -194,7 +194,8 @@ pub(crate) fn check_row_count_argument(name: &str, args: &[Expr]) -> Result<()> 
     if fits {
         return Ok(());
     }
-    let found = value.map_or_else(|| "an expression of rows".to_owned(), |value| value.to_string());
+    let found =
+        value.map_or_else(|| "a non-constant expression".to_owned(), |value| value.to_string());
     let message = format!("{} takes {wanted}, not {found}", name.to_uppercase());
     Err(fail(SqlError::at(SqlErrorCode::Type, Span::empty(), message)))
 }

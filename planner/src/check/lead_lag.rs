@@ -26,15 +26,15 @@ pub(crate) fn check_default(name: &str, args: &[Expr], schema: &DFSchema) -> Res
     };
     let (to, from) = (value.get_type(schema)?, default.get_type(schema)?);
     let Some(constant) = constant_value(default) else {
-        let message = format!("{name} takes a default that is the same for all rows");
+        let message = format!("{name} requires a constant default");
         return refused(message, format!("write COALESCE({name}(…), …)"));
     };
     if from == to || constant.is_null() || keeps(&constant, &to) {
         return Ok(());
     }
     let (from, to) = (type_sql(&from), type_sql(&to));
-    let message = format!("{name} is of {to} here, its default is {from}");
-    refused(message, "give both one type with CAST".to_owned())
+    let message = format!("{name} returns {to}, but its default is {from}");
+    refused(message, "cast both to the same type".to_owned())
 }
 
 /// Tells whether a constant says the same as a value of another type.

@@ -107,7 +107,8 @@ fn of_call(mut expr: Expr, constant_bytes: &Cell<usize>) -> Result<Transformed<E
     constant_bytes.set(constant_bytes.get() + bytes.unwrap_or_default());
     if constant_bytes.get() > CONSTANT_BYTES_MAX {
         let message = format!(
-            "a query that generates more than {CONSTANT_BYTES_MAX} bytes of constants is not supported"
+            "a query that generates more than {CONSTANT_BYTES_MAX} bytes of constants is \
+             not supported"
         );
         return Err(over_limit(message, "generate fewer or shorter values"));
     }

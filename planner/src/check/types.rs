@@ -120,7 +120,7 @@ fn check_expression(expr: &Expr, schema: &DFSchema) -> Result<TreeNodeRecursion>
         Expr::ScalarFunction(call) if call.func.name() == "date_bin" => {
             let origin = call.args.get(2);
             if let Some(origin) = origin.filter(|origin| !origin.column_refs().is_empty()) {
-                let message = "DATE_BIN takes a constant as its origin";
+                let message = "the origin of DATE_BIN must be a constant";
                 return Err(fail(SqlError::at(SqlErrorCode::Type, span_of(origin), message)));
             }
         }
@@ -140,7 +140,7 @@ fn check_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     {
         let message = format!("there is no time zone '{zone}'");
         let error = SqlError::at(SqlErrorCode::Type, Span::empty(), message);
-        return Err(fail(error.with_help("zones are such as 'Europe/Berlin' or '+02:00'")));
+        return Err(fail(error.with_help("use a zone such as 'Europe/Berlin' or '+02:00'")));
     }
     let refused = || {
         let message = format!("cannot cast {} to {}", type_sql(from), type_sql(to));
@@ -150,11 +150,11 @@ fn check_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
         return Err(fail(refused()));
     }
     if is_ambiguous_cast(from, to) {
-        let help = "of seconds since 1970 TO_TIMESTAMP makes a TIMESTAMP";
+        let help = "use TO_TIMESTAMP to convert seconds since 1970";
         return Err(fail(refused().with_help(help)));
     }
     if from.is_temporal() && is_short(to) && !is_days(from) {
-        return Err(fail(refused().with_help("it does not fit; cast to BIGINT")));
+        return Err(fail(refused().with_help("the value would overflow; cast to BIGINT")));
     }
     Ok(())
 }
@@ -211,7 +211,7 @@ pub(crate) fn check_set_operation_columns(operation: &str, queries: &[&LogicalPl
             };
             if differ(before, found) || differ(found, before) {
                 let message = format!(
-                    "the queries of {operation} differ: column {} is {}, before it is {}",
+                    "the queries of {operation} differ: column {} is {}, but {} in the first query",
                     index + 1,
                     type_sql(found),
                     type_sql(before)
@@ -221,7 +221,7 @@ pub(crate) fn check_set_operation_columns(operation: &str, queries: &[&LogicalPl
                     _ => Span::empty(),
                 };
                 let error = SqlError::at(SqlErrorCode::Type, span, message);
-                return Err(fail(error.with_help("write CAST(… AS …) around one of them")));
+                return Err(fail(error.with_help("cast one of them to the type of the other")));
             }
         }
     }
@@ -245,7 +245,7 @@ fn check_orderable(function: &str, args: &[Expr], schema: &DFSchema) -> Result<(
     }
     let message = format!("{} does not take {}", function.to_uppercase(), type_sql(&of));
     let error = SqlError::at(SqlErrorCode::Unsupported, span_of(argument), message);
-    Err(fail(error.with_help("take it of a field or an element")))
+    Err(fail(error.with_help("apply it to a field or an element")))
 }
 
 fn check_negation(operand: &Expr, schema: &DFSchema) -> Result<()> {

@@ -142,7 +142,7 @@ fn coerce_range_offsets(params: &mut WindowFunctionParams, schema: &DFSchema) ->
     // Months are as long as the row has it, and their frames are found otherwise.
     if !matches!(reach, RangeKey::Calendar(..)) && is_reversed(frame) {
         let message = "a RANGE that may end before it starts is not supported";
-        let help = "give its ends no finer than what is sorted by";
+        let help = "use offsets that are no more precise than the ORDER BY key";
         return Err(fail(unsupported(span_of(&sort.expr), message).with_help(help)));
     }
     sort.expr = reach.key(std::mem::take(&mut sort.expr));
@@ -234,10 +234,12 @@ impl RangeKey {
             }
             DataType::Duration(_) | DataType::Interval(_) => Self::Length,
             other => {
-                let distances = if has_months { "months" } else { "distances" };
-                let message = format!("a RANGE over {} has no {distances}", type_sql(other));
+                let distances = if has_months { "offsets in months" } else { "offsets" };
+                let message = format!("a RANGE over {} cannot have {distances}", type_sql(other));
                 let error = SqlError::at(SqlErrorCode::Type, span_of(key), message);
-                return Err(fail(error.with_help("order by a number or a time, or count ROWS")));
+                return Err(fail(
+                    error.with_help("order by a number or a time, or use a ROWS frame"),
+                ));
             }
         })
     }
@@ -254,7 +256,7 @@ impl RangeKey {
     /// Returns a distance of the type that goes with the key.
     fn distance(&self, distance: &Distance, rounding: Rounding, key: &Expr) -> Result<ScalarValue> {
         let unlike = |kind: &str, needs: &str| {
-            let message = format!("a RANGE over {kind} reaches {needs}");
+            let message = format!("the offset of a RANGE over {kind} must be {needs}");
             Err(fail(SqlError::at(SqlErrorCode::Type, span_of(key), message)))
         };
         Ok(match (self, distance) {
@@ -275,13 +277,13 @@ impl RangeKey {
             }
             (Self::Length, Distance::Interval(interval)) => whole(interval_length(*interval)),
             (Self::Exact(..) | Self::Double, Distance::Interval(_)) => {
-                return unlike("numbers", "as far as a number, not an INTERVAL");
+                return unlike("numbers", "a number, not an INTERVAL");
             }
             (Self::Count(..) | Self::Calendar(..), Distance::Number(_)) => {
-                return unlike("times", "as far as an INTERVAL, not a number");
+                return unlike("times", "an INTERVAL, not a number");
             }
             (Self::Length, Distance::Number(_)) => {
-                return unlike("intervals", "as far as an INTERVAL, not a number");
+                return unlike("intervals", "an INTERVAL, not a number");
             }
         })
     }

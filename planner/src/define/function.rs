@@ -19,7 +19,7 @@ pub(super) fn define_function(
     let mut fields: Vec<Field> = Vec::new();
     for (name, data_type) in &create.args {
         if fields.iter().any(|field| *field.name() == name.value) {
-            let message = format!("there are two arguments '{}'", name.value);
+            let message = format!("duplicate argument name '{}'", name.value);
             let code = SqlErrorCode::InvalidStatement;
             return Err(SqlError::at(code, name.span, message).into());
         }
@@ -30,7 +30,7 @@ pub(super) fn define_function(
     let result = expression_type(context, &body, &schema)?;
     if !fits(result.data_type(), &create.return_type) {
         let message = format!(
-            "function '{}' returns {}, its expression is {}",
+            "function '{}' returns {}, but its body has type {}",
             create.name.value,
             type_sql(&create.return_type),
             type_sql(result.data_type())

@@ -81,7 +81,7 @@ impl Definer<'_> {
             return Ok(());
         }
         let message = format!(
-            "view '{}' names {} columns, its query has {}",
+            "view '{}' names {} columns, but its query has {}",
             create.name.value,
             create.columns.len(),
             schema.fields().len()
@@ -103,7 +103,7 @@ impl Definer<'_> {
             return exists(name, create.mode, "function");
         }
         if self.checked && is_built_in(self.functions, &name.value) {
-            let message = format!("there is a built-in function '{}'", name.value);
+            let message = format!("'{}' is the name of a built-in function", name.value);
             return Err(SqlError::at(SqlErrorCode::Exists, name.span, message).into());
         }
         // OR REPLACE must not build a function on its old self.
@@ -185,7 +185,7 @@ fn relation_exists(
 
 /// Says that a name is taken: a message where that is allowed, else a complaint.
 fn exists(name: &Ident, mode: CreateMode, kind: &str) -> Result<String, SqlErrors> {
-    let message = format!("{kind} '{}' exists already", name.value);
+    let message = format!("{kind} '{}' already exists", name.value);
     if mode.if_not_exists {
         return Ok(message);
     }

@@ -116,7 +116,7 @@ fn add_columns(
     let mut errors = Vec::new();
     for clause in clauses {
         if table.columns.iter().any(|column| column.name == clause.name.value) {
-            let message = format!("there are two columns '{}'", clause.name.value);
+            let message = format!("duplicate column name '{}'", clause.name.value);
             let code = SqlErrorCode::InvalidStatement;
             errors.push(SqlError::at(code, clause.name.span, message));
             continue;
@@ -198,7 +198,12 @@ fn watermark(
 ) -> Result<(String, Expr), SqlErrors> {
     let resolved = resolve_expression(context, &Expr::Identifier(time.clone()), schema)?;
     let Expr::Identifier(column) = resolved else {
-        return Err(SqlError::at(SqlErrorCode::Internal, time.span, "no column").into());
+        return Err(SqlError::at(
+            SqlErrorCode::Internal,
+            time.span,
+            "the event time is not a column",
+        )
+        .into());
     };
     let data_type = schema.field_with_name(&column.value).map(|field| field.data_type().clone());
     check_time(data_type.ok(), &format!("column '{}'", column.value), time)?;
@@ -206,7 +211,7 @@ fn watermark(
     let field = expression_type(context, &expr, schema)?;
     if !matches!(field.data_type(), DataType::Timestamp(_, None)) {
         let message =
-            format!("a watermark is a TIMESTAMP, this is {}", type_sql(field.data_type()));
+            format!("a watermark must be a TIMESTAMP, not {}", type_sql(field.data_type()));
         return Err(SqlError::at(SqlErrorCode::Type, expr.span(), message).into());
     }
     Ok((column.value, expr))
@@ -221,7 +226,7 @@ fn check_time(data_type: Option<DataType>, what: &str, name: &Ident) -> Result<(
         }
         other => {
             let found = other.map_or_else(|| "unknown".to_owned(), |found| type_sql(&found));
-            let message = format!("{what} is {found}, event time is a TIMESTAMP");
+            let message = format!("{what} is {found}, but event time must be a TIMESTAMP");
             Err(SqlError::at(SqlErrorCode::Type, name.span, message).into())
         }
     }

@@ -137,7 +137,7 @@ const SUBQUERY: &str = "subquery";
 const JOIN: &str = "join";
 const SQL_JOIN: &str = "JOIN";
 const ON: &str = "ON";
-const WHERE: &str = "condition";
+const WHERE: &str = "predicate";
 
 /// Constructs of a query with their places, in the order of its text.
 #[derive(Default)]

@@ -49,8 +49,8 @@ pub(super) fn describe(error: &DataFusionError) -> Diagnosis {
 /// Says what is in no table, where it is not for programmers only.
 fn unknown(code: SqlErrorCode, message: &str) -> Diagnosis {
     let instead = match code {
-        SqlErrorCode::Internal => "this cannot be planned, which is a defect of the planner",
-        SqlErrorCode::Type => "this does not fit together",
+        SqlErrorCode::Internal => "internal error: the planner cannot plan this query",
+        SqlErrorCode::Type => "the types in this expression are incompatible",
         _ => "this is not supported",
     };
     Diagnosis::new(code, in_plain_words(tidy(message), instead))
@@ -82,8 +82,8 @@ fn describe_schema_error(error: &SchemaError) -> Diagnosis {
         ),
         SchemaError::DuplicateQualifiedField { name, .. }
         | SchemaError::DuplicateUnqualifiedField { name } => {
-            let message = format!("there are two columns '{name}'");
-            let help = Some("give one of them another name with AS".to_owned());
+            let message = format!("duplicate column name '{name}'");
+            let help = Some("rename one of them with AS".to_owned());
             Diagnosis { help, ..Diagnosis::new(SqlErrorCode::Ambiguous, message) }
         }
     }

@@ -26,9 +26,9 @@ pub(crate) fn expression_type(
     let schema = DFSchema::try_from(schema.clone()).map_err(place)?;
     let bound = bind_expression(context, expr, &schema).map_err(place)?;
     if bound.exists(|part| Ok(is_not_of_one_row(part))).unwrap_or(false) {
-        let message = format!("'{expr}' is not an expression of one row");
+        let message = format!("'{expr}' is not a scalar expression");
         return Err(SqlError::at(SqlErrorCode::InvalidStatement, expr.span(), message)
-            .with_help("aggregates, OVER and subqueries cannot stand here")
+            .with_help("aggregates, OVER and subqueries are not allowed here")
             .into());
     }
     let typed = analyze_expression(bound, schema, context);

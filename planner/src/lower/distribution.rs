@@ -58,13 +58,15 @@ pub(super) fn check(graph: &JobGraph) -> Result<()> {
         for operator in &stage.chain {
             let Some(leaves) = passed(operator, &ports) else {
                 let id = stage.id;
-                return internal_err!("rows that belong together are not, in stage {id}");
+                return internal_err!(
+                    "the input of stage {id} is not partitioned as its operators require"
+                );
             };
             ports = vec![leaves];
         }
         let leaves = ports.into_iter().next().unwrap_or(Colocation::Nowhere);
         if stage.sink.as_ref().is_some_and(|sink| !takes(sink, &leaves)) {
-            return internal_err!("changes of one key come to several writers");
+            return internal_err!("changes of one key reach several sink subtasks");
         }
         leaving.push(leaves);
     }

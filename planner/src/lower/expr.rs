@@ -41,7 +41,7 @@ pub(super) fn renumber(
             return Ok(Transformed::no(expr));
         };
         let Some((name, index)) = place(column.index()) else {
-            return internal_err!("column {column} is not there any more");
+            return internal_err!("column {column} was pruned");
         };
         Ok(Transformed::yes(Arc::new(Column::new(&name, index)) as Arc<dyn PhysicalExpr>))
     })?;

@@ -222,7 +222,7 @@ impl<'a> Lowering<'a> {
                 self.unsupported(format!("{name} OVER (…)"), "")
             }
             LogicalPlan::Distinct(Distinct::On(_)) => self.unsupported("DISTINCT ON", ""),
-            LogicalPlan::Subquery(_) => self.unsupported("a subquery as a value", ""),
+            LogicalPlan::Subquery(_) => self.unsupported("a scalar subquery", ""),
             LogicalPlan::RecursiveQuery(_) => self.unsupported("WITH RECURSIVE", ""),
             _ => self.unsupported("a query of this kind", ""),
         }
@@ -296,7 +296,7 @@ impl<'a> Lowering<'a> {
             Some(Expr::Column(column)) => {
                 input.node_column(table.input.schema().index_of_column(column)?)
             }
-            Some(other) => return internal_err!("event time {other} is no column"),
+            Some(other) => return internal_err!("event time {other} is not a column"),
             None => None,
         };
         // Rows that come straight from a table have no watermark only where nobody waits for one.
@@ -328,7 +328,7 @@ impl<'a> Lowering<'a> {
         let mut layout = Layout::default();
         for (index, field) in schema.fields().iter().enumerate() {
             let Some(column) = input.node_column(index) else {
-                return internal_err!("column {} is not there", field.name());
+                return internal_err!("column {} is missing", field.name());
             };
             let known = node_schema.field(column);
             let expr: Arc<dyn PhysicalExpr> = Arc::new(Column::new(known.name(), column));
@@ -345,7 +345,7 @@ impl<'a> Lowering<'a> {
 fn plain_columns(input: &Relation, exprs: &[&Expr], schema: &DFSchemaRef) -> Result<Vec<Slot>> {
     let place = |expr: &&Expr| match expr {
         Expr::Column(column) => Ok(input.columns[schema.index_of_column(column)?]),
-        other => internal_err!("{other} is no column"),
+        other => internal_err!("{other} is not a column"),
     };
     exprs.iter().map(place).collect()
 }

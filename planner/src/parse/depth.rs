@@ -89,7 +89,7 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
 
 fn too_nested(token: &TokenWithSpan) -> SqlError {
     let message = format!("nesting of more than {NESTED_MAX} levels is not supported");
-    let help = "put a part of it into a WITH query or a column of its own";
+    let help = "move part of it into a WITH query or a separate column";
     SqlError::at(SqlErrorCode::Unsupported, token.span, message).with_help(help)
 }
 
@@ -102,10 +102,10 @@ fn too_long(token: &TokenWithSpan) -> SqlError {
 fn too_deep(token: &TokenWithSpan, depth: Depth) -> SqlError {
     let (message, help) = if depth.operators > OPERATORS_MAX {
         let message = format!("an expression of more than {OPERATORS_MAX} operators");
-        (message, "put a part of it into a subquery or a column of its own")
+        (message, "move part of it into a subquery or a separate column")
     } else {
         let message = format!("a query of more than {QUERIES_MAX} joins and set operations");
-        (message, "put a part of its rows into a table first")
+        (message, "write an intermediate result to a table first")
     };
     let message = format!("{message} is not supported");
     SqlError::at(SqlErrorCode::Unsupported, token.span, message).with_help(help)

@@ -49,8 +49,8 @@ pub(super) fn cut_short(tokens: &[TokenWithSpan]) -> Option<SqlError> {
 }
 
 fn ends_in_text(place: Location) -> SqlError {
-    SqlError::at_location(SqlErrorCode::Parse, place, "this hint ends in the midst of a text")
-        .with_help("a comment ends at the first */, in a text too")
+    SqlError::at_location(SqlErrorCode::Parse, place, "this hint ends inside a string literal")
+        .with_help("a comment ends at the first */, even inside a string")
 }
 
 /// Takes the hints out of a statement's tokens.
@@ -118,8 +118,9 @@ impl StatementParser<'_> {
             };
             if !word.value.eq_ignore_ascii_case(kind) {
                 let message = format!("the hint {} is not supported", word.value.to_uppercase());
-                let error = SqlError::at(SqlErrorCode::Unsupported, name.span, message)
-                    .with_help("OPTIONS is, after a table's name, and STATE_TTL after SELECT");
+                let error = SqlError::at(SqlErrorCode::Unsupported, name.span, message).with_help(
+                    "the supported hints are OPTIONS after a table name and STATE_TTL after SELECT",
+                );
                 return Err(error.with_suggestion(suggest(&word.value, ["OPTIONS", STATE_TTL])));
             }
             self.parser.next_token();
@@ -154,11 +155,11 @@ pub(super) fn attach(statement: &mut Statement, hints: Vec<Hint>) -> Result<(), 
         return Err(SqlError::at(
             SqlErrorCode::InvalidStatement,
             misplaced.span,
-            "this hint does not stand right after SELECT",
+            "a STATE_TTL hint must directly follow SELECT",
         ));
     }
     let message =
-        "this hint does not stand right after the name of a table that is read or written";
+        "an OPTIONS hint must directly follow the name of a table that is read or written";
     Err(SqlError::at(SqlErrorCode::InvalidStatement, misplaced.span, message)
         .with_help("write FROM t /*+ OPTIONS('key' = 'value') */ AS x"))
 }
@@ -221,7 +222,7 @@ impl Attachment {
                     option.key_span,
                     format!("this SELECT reads no table '{}'", option.key),
                 );
-                return Err(error.with_help("a table with an alias goes by that"));
+                return Err(error.with_help("if the table has an alias, use the alias"));
             };
             if parse_duration(&option.value).is_none() {
                 return Err(SqlError::at(

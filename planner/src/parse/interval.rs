@@ -34,7 +34,7 @@ pub(crate) fn parse(parser: &mut Parser) -> Result<Expr, ParserError> {
     parser.next_token();
     let value = parser.next_token();
     let Token::SingleQuotedString(text) = &value.token else {
-        return parser.expected("a length of time", value);
+        return parser.expected("an interval", value);
     };
     if !parser.next_token_is_temporal_unit() {
         let has_unit = text.contains(char::is_alphabetic);

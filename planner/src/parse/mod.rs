@@ -246,7 +246,7 @@ impl StatementParser<'_> {
         if let Ok(parallelism @ 1..=PARALLELISM_MAX) = digits.parse() {
             return Ok(Statement::AlterJob { name, parallelism: parallelism as usize });
         }
-        let message = format!("parallelism is 1 to {PARALLELISM_MAX}, not {digits}");
+        let message = format!("parallelism must be between 1 and {PARALLELISM_MAX}, not {digits}");
         Err(SqlError::at(SqlErrorCode::InvalidStatement, token.span, message))
     }
 
@@ -365,7 +365,7 @@ impl StatementParser<'_> {
         }
         let is_after_comma = place > 0 && token(place - 1).token == Token::Comma;
         if is_after_comma && error.message.starts_with("expected an expression") {
-            error.help = Some("there is a comma too much before it".to_owned());
+            error.help = Some("remove the extra comma before it".to_owned());
         }
         error
     }
@@ -444,7 +444,7 @@ impl From<ParserError> for SqlError {
             }
             None => message.trim_start_matches("sql parser error: ").to_owned(),
         };
-        let message = message.replace("literal int", "a whole number");
+        let message = message.replace("literal int", "an integer");
         let found = message.split_once(", found: ").map(|(_, found)| found.to_owned());
         let mut error = Self::at_location(SqlErrorCode::Parse, location, message);
         error.help = help;
@@ -452,11 +452,12 @@ impl From<ParserError> for SqlError {
             error.length = name.trim_end_matches('\'').chars().count().max(1);
         }
         if let Some(found) = found {
-            error.message = error.message.replace(", found: EOF", ", found the end");
+            error.message = error.message.replace(", found: EOF", ", found end of input");
             error.length = found.chars().count().max(1);
             if found.eq_ignore_ascii_case("UNSIGNED") {
-                error.help =
-                    Some("numbers have signs; BIGINT or DECIMAL(20, 0) hold more".to_owned());
+                error.help = Some(
+                    "unsigned types are not supported; use BIGINT or DECIMAL(20, 0)".to_owned(),
+                );
             }
             let is_clause = CLAUSES.iter().any(|clause| clause.eq_ignore_ascii_case(&found));
             if error.help.is_none() && !is_clause {

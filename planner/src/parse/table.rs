@@ -115,7 +115,7 @@ impl StatementParser<'_> {
         self.expect("AS")?;
         let expr = self.parser.parse_expr()?;
         if elements.watermark.replace((time, expr)).is_some() {
-            let message = "a table has one WATERMARK";
+            let message = "a table can have only one WATERMARK";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
         }
         Ok(())
@@ -128,13 +128,13 @@ impl StatementParser<'_> {
     ) -> Result<(), SqlError> {
         let span = self.parser.get_current_token().span;
         if !self.parser.parse_keyword(Keyword::NOT) {
-            let message = "PRIMARY KEY is not enforced and must say so";
+            let message = "a PRIMARY KEY must be declared NOT ENFORCED";
             return Err(SqlError::at(SqlErrorCode::Unsupported, span, message)
                 .with_help("write PRIMARY KEY … NOT ENFORCED"));
         }
         self.expect("ENFORCED")?;
         if !elements.primary_key.is_empty() {
-            let message = "a table has one PRIMARY KEY";
+            let message = "a table can have only one PRIMARY KEY";
             return Err(SqlError::at(SqlErrorCode::InvalidStatement, span, message));
         }
         elements.primary_key = names;
@@ -165,7 +165,7 @@ impl StatementParser<'_> {
         }
         if let Some(word) = UNSUPPORTED.iter().find(|word| self.next_is(word)) {
             let span = self.parser.peek_token_ref().span;
-            let message = format!("{word} of a column is not supported");
+            let message = format!("{word} in a column definition is not supported");
             return Err(SqlError::at(SqlErrorCode::Unsupported, span, message));
         }
         let comment = self.parse_comment()?;

@@ -174,6 +174,6 @@ fn unknown(name: &str, place: Location, variables: &BTreeMap<String, String>) ->
     error.length = name.chars().count() + 3;
     match suggest(name, variables.keys().map(String::as_str)) {
         Some(known) => error.with_suggestion(Some(known)),
-        None => error.with_help(format!("give it one with -D {name}=value")),
+        None => error.with_help(format!("define it with -D {name}=value")),
     }
 }

@@ -188,7 +188,7 @@ fn what_is_not_supported_is_named() {
     );
     check_error(
         "CREATE TABLE t (a INT DEFAULT 1)",
-        &["unsupported 1:23: DEFAULT of a column is not supported"],
+        &["unsupported 1:23: DEFAULT in a column definition is not supported"],
     );
     check_error(
         "CREATE TABLE t (a INT, b MULTISET<INT>)",
@@ -208,28 +208,28 @@ fn what_is_not_supported_is_named() {
     check_error(
         "CREATE TABLE t (a INT, PRIMARY KEY (a))",
         &[
-            "unsupported 1:38: PRIMARY KEY is not enforced and must say so (write PRIMARY KEY … NOT ENFORCED)",
+            "unsupported 1:38: a PRIMARY KEY must be declared NOT ENFORCED (write PRIMARY KEY … NOT ENFORCED)",
         ],
     );
 }
 
 #[test]
 fn an_error_at_the_end_is_placed_behind_the_last_token() {
-    check_error("SELECT\n  1 +", &["parse 2:6: expected an expression, found the end"]);
+    check_error("SELECT\n  1 +", &["parse 2:6: expected an expression, found end of input"]);
 }
 
 #[test]
 fn what_is_wrong_in_brackets_is_told_there() {
     check_error(
         "SELECT ARRAY[1, 2, ]",
-        &["parse 1:20: expected an expression, found: ] (there is a comma too much before it)"],
+        &["parse 1:20: expected an expression, found: ] (remove the extra comma before it)"],
     );
     check_error("SELECT ARRAY['a' 'b']", &["parse 1:18: expected ], found: 'b'"]);
     check_error(
         "SELECT MAP['a', 1, 'b']",
         &["parse 1:23: expected a value for each key, found: ]"],
     );
-    check_error("SELECT 'abc", &["parse 1:8: unterminated text"]);
+    check_error("SELECT 'abc", &["parse 1:8: unterminated string literal"]);
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn a_variable_without_a_value_is_an_error_at_its_place() {
     assert_eq!(
         errors.to_string(),
         "2:3: variable 'EVENT' has no value (did you mean 'EVENTS'?)\n\
-         2:13: variable 'X' has no value (give it one with -D X=value)"
+         2:13: variable 'X' has no value (define it with -D X=value)"
     );
 }
 

@@ -190,7 +190,8 @@ fn parse_decimal(parser: &mut Parser) -> Result<DataType, ParserError> {
     }
     if precision == 0 || precision > 38 || scale > precision {
         let reason = format!(
-            "DECIMAL({precision}, {scale}): precision is 1 to 38 and scale at most precision"
+            "DECIMAL({precision}, {scale}): the precision must be between 1 and 38, and the \
+             scale at most the precision"
         );
         return Err(ParserError::ParserError(format!("{reason}{location}")));
     }
@@ -223,7 +224,7 @@ fn parse_unit(parser: &mut Parser, location: Location) -> Result<TimeUnit, Parse
         4..=6 => Ok(TimeUnit::Microsecond),
         7..=9 => Ok(TimeUnit::Nanosecond),
         precision => Err(ParserError::ParserError(format!(
-            "TIMESTAMP({precision}): precision is 0 to 9{location}"
+            "TIMESTAMP({precision}): the precision must be between 0 and 9{location}"
         ))),
     }
 }

@@ -376,9 +376,9 @@ impl<'a> ScriptPlanner<'a> {
             Some(Step::Batch { analyzed, .. }) => *analyzed = true,
             Some(Step::Job(job)) if job.bounded => job.analyzed = true,
             _ => {
-                let message = "EXPLAIN ANALYZE runs a statement to its end, and this has none";
+                let message = "EXPLAIN ANALYZE requires a bounded statement";
                 let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
-                let help = "start it, and look at it with EXPLAIN ANALYZE JOB name";
+                let help = "submit it, then use EXPLAIN ANALYZE JOB name";
                 return Err(error.with_help(help).into());
             }
         }
@@ -408,7 +408,8 @@ impl<'a> ScriptPlanner<'a> {
 }
 
 fn never_reached(span: Span, tables: &str) -> SqlErrors {
-    let message = format!("this is never reached: the INSERT INTO {tables} before it never ends");
+    let message =
+        format!("this statement is never reached: the preceding INSERT INTO {tables} is unbounded");
     SqlError::at(SqlErrorCode::InvalidStatement, span, message).into()
 }
 
@@ -420,8 +421,9 @@ fn check_set(inserts: &[BoundInsert]) -> Result<(), SqlErrors> {
         let mut others = inserts.iter().filter(|_| inserts.len() > 1);
         if let Some(table) = others.find_map(|other| insert.reads_of(other)) {
             let name = &table.name;
-            let message =
-                format!("this reads '{name}', which another INSERT of the statement set writes");
+            let message = format!(
+                "this INSERT reads '{name}', which another INSERT of the statement set writes"
+            );
             errors.push(SqlError::at(SqlErrorCode::InvalidStatement, insert.span(), message));
         }
     }

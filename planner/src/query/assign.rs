@@ -46,7 +46,7 @@ pub(super) fn to_table(
     let columns = plan.schema().columns();
     if columns.len() != names.len() {
         let message = format!(
-            "the query has {}, table '{}' takes {}",
+            "the query has {}, but table '{}' takes {}",
             counted(columns.len(), "column"),
             table.name,
             counted(names.len(), "column"),

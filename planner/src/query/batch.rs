@@ -203,7 +203,7 @@ fn with_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
     let replaced = plan.rewrite_up(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(table) = CatalogTable::definition_of(&scan.source) else {
-            return internal_err!("table '{}' is none of the catalog's", scan.table_name);
+            return internal_err!("table '{}' is not in the catalog", scan.table_name);
         };
         let declared = DFSchema::try_from(table.physical_schema())?;
         let filters = std::mem::take(&mut scan.filters);
@@ -253,12 +253,14 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
         None => return Ok(optimized),
         Some(Leftover::OuterReference) if has_unnest(plan)? => (
             "UNNEST of another table's column in FROM",
-            "write UNNEST(…) into the SELECT list of the table that has the column",
+            "use UNNEST(…) in the SELECT list of a query over that table",
         ),
         Some(Leftover::OuterReference) if has_lateral(&optimized)? => ("LATERAL", "use a join"),
         Some(Leftover::OuterReference) => return Err(correlated()),
-        Some(Leftover::SetComparison) => ("this condition on ANY or ALL of a query", "use a join"),
-        Some(Leftover::ExistsOrIn) => ("EXISTS or IN with a query in this place", "use a join"),
+        Some(Leftover::SetComparison) => ("this ANY or ALL predicate", "use a join"),
+        Some(Leftover::ExistsOrIn) => {
+            ("EXISTS or IN with a subquery in this position", "use a join")
+        }
     };
     Err(fail(unsupported(Span::empty(), format!("{what} is not supported")).with_help(help)))
 }
@@ -291,7 +293,8 @@ fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
         {
             if read.contains(table) {
                 let message = format!(
-                    "table '{}' comes only once: reading it twice is not supported in batch mode",
+                    "table '{}' can be read only once: reading it twice is not supported in \
+                     batch mode",
                     table.name
                 );
                 return Err(fail(unsupported(Span::empty(), message)));

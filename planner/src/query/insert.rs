@@ -217,11 +217,13 @@ fn check_watermark(
         return Ok(());
     }
     let name = &table.name;
-    let message =
-        format!("partitions of table '{name}' are committed by the watermark, and there is none");
+    let message = format!(
+        "partitions of table '{name}' are committed by the watermark, but the query has no \
+         watermark"
+    );
     Err(fail(
         SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message)
-            .with_help("declare WATERMARK FOR in CREATE TABLE of what is read"),
+            .with_help("declare WATERMARK FOR on the source table"),
     ))
 }
 
@@ -274,21 +276,21 @@ pub(super) fn job(
     for SourceSpec { table, .. } in once {
         graph.settings.restarts = RestartStrategy::none();
         warnings.push(format!(
-            "table '{table}' is a pipe or the standard input, which comes only once: this job cannot \
-             go on from a checkpoint"
+            "table '{table}' is a pipe or standard input and can be read only once: this \
+             job cannot resume from a checkpoint"
         ));
     }
     if let Some(insert) = inserts.iter().find(|insert| insert.overwrite && !bounded) {
-        let message = "INSERT OVERWRITE of rows that never end is not supported";
+        let message = "INSERT OVERWRITE of an unbounded query is not supported";
         return Err(unsupported(insert.span, message)
             .with_help("the table is replaced when the job ends; use INSERT INTO")
             .into());
     }
     let batch = inserts.iter().find(|insert| matches!(insert.rows, Planned::Batch(_)));
     if let Some(insert) = batch.filter(|_| !bounded) {
-        let message = "an INSERT in batch mode beside one that never ends is not supported";
+        let message = "an INSERT in batch mode together with an unbounded INSERT is not supported";
         return Err(unsupported(insert.span, message)
-            .with_help("take it out of the statement set")
+            .with_help("move it out of the statement set")
             .into());
     }
     let inserts = inserts.iter().map(|insert| insert.table.name.clone()).collect();

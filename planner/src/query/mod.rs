@@ -245,7 +245,10 @@ fn select_job(
 
 /// Refuses ORDER BY, or LIMIT of rows that are updated, where there is no end.
 fn needs_an_end(is_limit: bool) -> SqlError {
-    let what = if is_limit { "LIMIT over updated rows" } else { "ORDER BY over rows" };
-    unsupported(Span::empty(), format!("{what} that never end is not supported"))
-        .with_help("bound the source's number of rows")
+    let what = if is_limit {
+        "LIMIT over an unbounded updating input"
+    } else {
+        "ORDER BY over an unbounded input"
+    };
+    unsupported(Span::empty(), format!("{what} is not supported")).with_help("use a bounded source")
 }

@@ -143,8 +143,9 @@ pub(super) fn choose<S, B>(
             .map(Planned::Stream)
             .map_err(|refused| with_way_out(refused, inputs, batch)),
         (RuntimeMode::Batch, Some(table)) => {
-            let message = format!("table '{table}' never ends: in batch mode it is not supported");
-            let help = "SET 'execution.runtime-mode' = 'streaming', or bound its number of rows";
+            let message =
+                format!("table '{table}' is unbounded, which is not supported in batch mode");
+            let help = "SET 'execution.runtime-mode' = 'streaming', or use a bounded table";
             Err(unsupported(Span::empty(), message).with_help(help).into())
         }
         (RuntimeMode::Batch, None) => Ok(Planned::Batch(batch()?)),
@@ -181,8 +182,8 @@ fn with_way_out<B>(
         return refused;
     }
     let way_out = match &inputs.unbounded {
-        Some(table) => format!("over tables that end it is supported, but '{table}' never ends"),
-        None => "in batch mode it is supported".to_owned(),
+        Some(table) => format!("it is supported over bounded tables, but '{table}' is unbounded"),
+        None => "it is supported in batch mode".to_owned(),
     };
     for error in &mut refused.0 {
         error.help = Some(match error.help.take() {
@@ -198,7 +199,7 @@ fn with_other_reason(mut refused: SqlErrors, batch: &BatchError) -> SqlErrors {
     let BatchError::StreamingOnly(SqlErrors(reasons)) = batch else { return refused };
     let Some(reason) = reasons.first() else { return refused };
     for error in refused.0.iter_mut().filter(|error| error.help.is_none()) {
-        error.help = Some(format!("this is about streams, and {}", reason.message));
+        error.help = Some(format!("this limit applies to streaming mode, and {}", reason.message));
     }
     refused
 }

@@ -242,7 +242,10 @@ impl Resolver<'_> {
             (None, true) => "DISTINCT",
             (None, false) => return,
         };
-        let message = format!("{} is no aggregate and takes no {clause}", name.to_uppercase());
+        let message = format!(
+            "{} is not an aggregate function and does not accept {clause}",
+            name.to_uppercase()
+        );
         self.errors.push(SqlError::at(SqlErrorCode::Type, function.name.span(), message));
     }
 

@@ -171,7 +171,7 @@ impl<'a> Resolver<'a> {
             for cte in &mut with.cte_tables {
                 let name = &cte.alias.name;
                 if self.ctes[outside..].iter().any(|(known, _)| *known == name.value) {
-                    let message = format!("there are two WITH queries '{}'", name.value);
+                    let message = format!("WITH query '{}' is defined twice", name.value);
                     self.errors.push(SqlError::at(SqlErrorCode::Ambiguous, name.span, message));
                 }
                 self.cte(cte, with.recursive, outer);
@@ -234,7 +234,8 @@ impl<'a> Resolver<'a> {
         let mut rows = values.rows.iter().enumerate();
         let Some((index, row)) = rows.find(|(_, row)| row.content.len() != width) else { return };
         let found = counted(row.content.len(), "value");
-        let message = format!("row {} of VALUES has {found}, the first has {width}", index + 1);
+        let message =
+            format!("row {} of VALUES has {found}, but the first row has {width}", index + 1);
         let span = row.opening_token.0.span.union(&row.closing_token.0.span);
         self.errors.push(SqlError::at(SqlErrorCode::Type, span, message));
     }
@@ -378,7 +379,10 @@ impl<'a> Resolver<'a> {
         let error = SqlError::at(SqlErrorCode::UnknownTable, name.span, message);
         let unreadable = self.context.session.unreadable(ObjectKind::Table, &name.value);
         let error = if name.quote_style == Some('\'') {
-            error.with_help("files are read through tables: CREATE TABLE … WITH ('connector' = 'filesystem', 'path' = …, 'format' = …)")
+            error.with_help(
+                "files are read through tables: CREATE TABLE … WITH \
+                ('connector' = 'filesystem', 'path' = …, 'format' = …)",
+            )
         } else {
             error.with_suggestion(suggest(&name.value, known))
         };

@@ -80,7 +80,7 @@ impl Resolver<'_> {
             if name.quote_style == Some('"')
                 && let Some(error) = self.errors.last_mut()
             {
-                let help = format!("texts stand in single quotes: '{}'", name.value);
+                let help = format!("string literals use single quotes: '{}'", name.value);
                 error.help.get_or_insert(help);
             }
         }
@@ -170,8 +170,10 @@ impl Resolver<'_> {
     /// Refuses what would be planned as if the column were there, and then not be found.
     fn check_level(&mut self, level: usize, name: &Ident) {
         if level > MAX_LEVEL {
-            let message =
-                format!("'{}' of a query further out than the next is not supported", name.value);
+            let message = format!(
+                "a reference to '{}' more than one query level up is not supported",
+                name.value
+            );
             let error = SqlError::at(SqlErrorCode::Unsupported, name.span, message);
             self.errors.push(error.with_help("use joins"));
         }
@@ -196,9 +198,10 @@ impl Resolver<'_> {
             if is_outer { ControlFlow::Break(Some(part.span())) } else { ControlFlow::Continue(()) }
         });
         if let ControlFlow::Break(Some(span)) = found {
-            let message = "IN of a column of the query around is not supported";
+            let message =
+                "IN with a column of the outer query as its left operand is not supported";
             let error = SqlError::at(SqlErrorCode::Unsupported, span, message);
-            self.errors.push(error.with_help("write the condition into that query"));
+            self.errors.push(error.with_help("move the predicate to the outer query"));
         }
     }
 

@@ -130,9 +130,9 @@ impl Resolver<'_> {
         if let Some(name) = &relation.qualifier
             && scope.relations.iter().any(|other| other.qualifier.as_ref() == Some(name))
         {
-            let message = format!("there are two tables '{name}' in this query");
+            let message = format!("table name '{name}' is used twice in this query");
             let error = SqlError::at(SqlErrorCode::Ambiguous, span, message);
-            self.errors.push(error.with_help("give one of them another name with AS"));
+            self.errors.push(error.with_help("rename one of them with AS"));
         }
         let shown = star::of_relation(scope.relations.len(), &relation);
         scope.relations.push(relation);
@@ -152,7 +152,7 @@ impl Resolver<'_> {
         let (has, names) = (columns.list.len(), alias.columns.len());
         if names > 0 && names != has && !columns.open {
             let message =
-                format!("the table has {}, its alias names {names}", counted(has, "column"));
+                format!("the table has {}, but its alias names {names}", counted(has, "column"));
             self.errors.push(SqlError::at(SqlErrorCode::Type, alias.span(), message));
         }
         RelationScope {
@@ -226,9 +226,9 @@ impl Resolver<'_> {
 
     fn no_hints(&mut self, hints: &[Expr], what: &str) {
         let Some(first) = hints.first() else { return };
-        let message = format!("{what}, and a hint gives options to a table");
+        let message = format!("{what}, but an OPTIONS hint applies only to a table");
         let error = SqlError::at(SqlErrorCode::InvalidStatement, first.span(), message);
-        self.errors.push(error.with_help("write it behind a table's name inside of that"));
+        self.errors.push(error.with_help("put the hint after a table name inside its query"));
     }
 
     fn relation_columns(&mut self, relation: &Relation) -> Columns {

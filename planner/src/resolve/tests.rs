@@ -164,7 +164,7 @@ fn wildcards_over_several_tables_are_their_columns() {
     check_errors(
         "SELECT 1 FROM bid JOIN bid ON 1 = 1",
         &[
-            "ambiguous 1:24: there are two tables 'bid' in this query (give one of them another name with AS)",
+            "ambiguous 1:24: table name 'bid' is used twice in this query (rename one of them with AS)",
         ],
     );
 }
@@ -186,7 +186,7 @@ fn columns_of_using_come_once_and_first() {
     check_errors(
         "SELECT 1 FROM (SELECT id FROM auction) a FULL JOIN (SELECT id FROM auction) USING (id)",
         &[
-            "unsupported 1:53: a RIGHT or FULL JOIN by names needs named tables that have each key once (name them with AS, or write ON a.k = b.k, and COALESCE(a.k, b.k))",
+            "unsupported 1:53: a RIGHT or FULL JOIN with USING or NATURAL requires named tables that have each key column exactly once (add aliases, or use ON a.k = b.k and select COALESCE(a.k, b.k))",
         ],
     );
 }
@@ -237,7 +237,7 @@ fn syntax_of_others_is_refused_by_its_name() {
         ),
         (
             "SELECT UPPER(extra) FILTER (WHERE FALSE) FROM bid",
-            "type 1:8: UPPER is no aggregate and takes no FILTER",
+            "type 1:8: UPPER is not an aggregate function and does not accept FILTER",
         ),
         (
             "INSERT INTO out PARTITION (price = 1) SELECT 1",
@@ -245,25 +245,25 @@ fn syntax_of_others_is_refused_by_its_name() {
         ),
         (
             "SELECT SUBSTR(extra) FROM bid",
-            "unsupported 1:15: SUBSTRING of one argument is not supported (say from where: SUBSTRING(text, 1, 3))",
+            "unsupported 1:15: SUBSTRING of one argument is not supported (add a start position, as in SUBSTRING(s, 1, 3))",
         ),
         (
             "SELECT count(*) FROM bid GROUP BY sum(price)",
-            "type 1:35: aggregate functions are not allowed in GROUP BY (compute it in a query of its own, in FROM)",
+            "type 1:35: aggregate functions are not allowed in GROUP BY (compute it in a subquery in FROM)",
         ),
         (
             "SELECT id FROM auction WHERE sum(id) OVER () > 1",
-            "type 1:30: window functions are not allowed in WHERE (compute it in a query of its own, in FROM)",
+            "type 1:30: window functions are not allowed in WHERE (compute it in a subquery in FROM)",
         ),
         (
             "SELECT 1 FROM auction JOIN bid ON max(id) = (SELECT max(price) FROM bid)",
-            "type 1:35: aggregate functions are not allowed in ON (compute it in a query of its own, in FROM)",
+            "type 1:35: aggregate functions are not allowed in ON (compute it in a subquery in FROM)",
         ),
         (
             "WITH a(x) AS (SELECT 1, 2) SELECT * FROM a",
-            "type 1:6: the table has 2 columns, its alias names 1",
+            "type 1:6: the table has 2 columns, but its alias names 1",
         ),
-        ("VALUES (1, 2), (3)", "type 1:16: row 2 of VALUES has 1 value, the first has 2"),
+        ("VALUES (1, 2), (3)", "type 1:16: row 2 of VALUES has 1 value, but the first row has 2"),
         (
             "SELECT TIMESTAMPADD(DAYS, 1, dateTime) FROM bid",
             "type 1:8: TIMESTAMPADD does not know the unit DAYS (did you mean 'DAY'?)",
@@ -323,7 +323,9 @@ fn fields_are_columns_of_their_own_name() {
 fn texts_in_double_quotes_are_explained() {
     check_errors(
         "SELECT price FROM bid WHERE extra = \"xyz\"",
-        &["unknown_column 1:37: there is no column 'xyz' (texts stand in single quotes: 'xyz')"],
+        &[
+            "unknown_column 1:37: there is no column 'xyz' (string literals use single quotes: 'xyz')",
+        ],
     );
 }
 
@@ -353,11 +355,11 @@ fn subqueries_that_cannot_be_joined_are_refused_with_their_place() {
         ),
         (
             "SELECT 1 FROM bid b WHERE EXISTS (SELECT 1 FROM auction WHERE b.price IN (SELECT price FROM out))",
-            "unsupported 1:63: IN of a column of the query around is not supported (write the condition into that query)",
+            "unsupported 1:63: IN with a column of the outer query as its left operand is not supported (move the predicate to the outer query)",
         ),
         (
             "SELECT 1 FROM bid b WHERE EXISTS (SELECT 1 FROM auction WHERE id IN (SELECT 1 FROM out WHERE price = b.auction))",
-            "unsupported 1:104: 'auction' of a query further out than the next is not supported (use joins)",
+            "unsupported 1:104: a reference to 'auction' more than one query level up is not supported (use joins)",
         ),
     ];
     for (sql, error) in errors {

@@ -56,13 +56,13 @@ impl Visitor for MisplacedAggregates<'_> {
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         let Expr::Function(call) = expr else { return ControlFlow::Continue(()) };
         let (kind, help) = if call.over.is_some() {
-            ("window", "compute it in a query of its own, in FROM")
+            ("window", "compute it in a subquery in FROM")
         } else if self.functions.aggregate(&call.name.to_string()).is_none() {
             return ControlFlow::Continue(());
         } else if self.clause == "WHERE" {
             ("aggregate", "use HAVING")
         } else {
-            ("aggregate", "compute it in a query of its own, in FROM")
+            ("aggregate", "compute it in a subquery in FROM")
         };
         if self.depth == 0 {
             let message = format!("{kind} functions are not allowed in {}", self.clause);
@@ -114,7 +114,7 @@ impl Visitor for Refusals {
                 [("LIMIT", limit.as_ref()), ("OFFSET", offset.as_ref().map(|offset| &offset.value))]
             {
                 if let Some(count @ Expr::Subquery(_)) = count {
-                    self.add(count.span(), &format!("{clause} of a query"));
+                    self.add(count.span(), &format!("a subquery in {clause}"));
                 }
             }
         }
@@ -203,9 +203,11 @@ impl Visitor for Refusals {
             Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span }) => {
                 ("a parameter", *span, "write the value, or ${NAME} and -D NAME=value")
             }
-            Expr::Substring { expr, substring_from: None, substring_for: None, .. } => {
-                ("SUBSTRING of one argument", expr.span(), "say from where: SUBSTRING(text, 1, 3)")
-            }
+            Expr::Substring { expr, substring_from: None, substring_for: None, .. } => (
+                "SUBSTRING of one argument",
+                expr.span(),
+                "add a start position, as in SUBSTRING(s, 1, 3)",
+            ),
             _ => return ControlFlow::Continue(()),
         };
         self.add_with_help(span, what, help);

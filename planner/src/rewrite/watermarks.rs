@@ -25,7 +25,9 @@ fn without_unused(node: &Derived<'_>, awaited: bool) -> Result<LogicalPlan> {
     let inputs = inputs.map(|(input, awaited)| without_unused(input, awaited));
     let mut inputs = inputs.collect::<Result<Vec<_>>>()?.into_iter();
     if !awaited && node_of::<Watermark>(node.plan).is_some() {
-        return inputs.next().ok_or_else(|| internal_datafusion_err!("a watermark of no rows"));
+        return inputs
+            .next()
+            .ok_or_else(|| internal_datafusion_err!("a watermark node has no input"));
     }
     let replaced = |input| Ok(Transformed::yes(inputs.next().unwrap_or(input)));
     Ok(node.plan.clone().map_children(replaced)?.data)

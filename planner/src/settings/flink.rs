@@ -3,44 +3,44 @@
 use super::InvalidSetting;
 
 /// A setting of Flink's.
-struct FlinkKey {
+pub(super) struct FlinkKey {
     /// The key; what begins with it and a dot is meant too.
-    name: &'static str,
+    pub(super) name: &'static str,
     /// The values that make no difference; empty: all.
-    takes: &'static [&'static str],
+    pub(super) accepted: &'static [&'static str],
     /// Why they do not, or what is to be done where no value is taken.
-    why: &'static str,
+    pub(super) reason: &'static str,
     /// Why other values are refused.
-    otherwise: &'static str,
+    pub(super) help: &'static str,
 }
 
-const fn any(name: &'static str, why: &'static str) -> FlinkKey {
-    FlinkKey { name, takes: &[], why, otherwise: "" }
+const fn any(name: &'static str, reason: &'static str) -> FlinkKey {
+    FlinkKey { name, accepted: &[], reason, help: "" }
 }
 
 const fn only(
     name: &'static str,
-    takes: &'static [&'static str],
-    why: &'static str,
-    otherwise: &'static str,
+    accepted: &'static [&'static str],
+    reason: &'static str,
+    help: &'static str,
 ) -> FlinkKey {
-    FlinkKey { name, takes, why, otherwise }
+    FlinkKey { name, accepted, reason, help }
 }
 
-const CHECKPOINTS: &str = "checkpoints are aligned, one at a time, in the cluster's files";
-const GATHERED: &str = "changes are gathered while rows come, see 'execution.buffer-timeout'";
-const STATE: &str = "state is in memory, and its checkpoints are in the cluster's files";
-const OPERATORS: &str = "operators have no such choice";
-const PROCESSES: &str = "the cluster's processes have options of their own";
-const SHOWN: &str = "--format says how rows are shown";
-const RESTORED: &str = "it is not supported: give --restore where the job is started";
-const PAUSES: &str = "each pause is as long as the strategy says, however often a job has failed";
-const EARLY: &str = "windows give their rows once, when they are over";
+const CHECKPOINTS: &str = "checkpoints are aligned, run one at a time and are stored in SDFS";
+const BATCHED: &str = "changes are always batched; see 'execution.buffer-timeout'";
+const STATE: &str = "state is kept in memory and checkpointed to SDFS";
+const OPERATORS: &str = "operators have no such option";
+const PROCESSES: &str = "nodes are configured by their own options";
+const SHOWN: &str = "--format controls how rows are shown";
+const RESTORED: &str = "pass --restore when you start the job";
+const RESTART_DELAYS: &str = "restart delays have no jitter and no attempt limit";
+const EARLY: &str = "a window emits its result once, when it closes";
 
 /// Settings of Flink's. Of those that stand within others, the longer key comes first.
-static KEYS: &[FlinkKey] = &[
+pub(super) static KEYS: &[FlinkKey] = &[
     any("client", PROCESSES),
-    only("execution.attached", &["true"], "a script waits for its queries", "use submit"),
+    only("execution.attached", &["true"], "a script waits for its queries", "use rainstorm submit"),
     any("execution.checkpointing.aligned-checkpoint-timeout", CHECKPOINTS),
     any("execution.checkpointing.checkpoints-after-tasks-finish", CHECKPOINTS),
     any("execution.checkpointing.dir", CHECKPOINTS),
@@ -52,8 +52,8 @@ static KEYS: &[FlinkKey] = &[
     only(
         "execution.checkpointing.mode",
         &["EXACTLY_ONCE", "AT_LEAST_ONCE"],
-        "every row counts exactly once",
-        "it is EXACTLY_ONCE or AT_LEAST_ONCE",
+        "processing is always exactly-once",
+        "use EXACTLY_ONCE or AT_LEAST_ONCE",
     ),
     any("execution.checkpointing.num-retained", CHECKPOINTS),
     any("execution.checkpointing.savepoint-dir", CHECKPOINTS),
@@ -68,49 +68,44 @@ static KEYS: &[FlinkKey] = &[
     any("high-availability", PROCESSES),
     any("jobmanager", PROCESSES),
     any("metrics", PROCESSES),
-    any("pipeline.auto-watermark-interval", "watermarks come with the rows"),
+    any("pipeline.auto-watermark-interval", "watermarks are emitted with the rows"),
     any("pipeline.classpaths", "there are no classes to load"),
     any("pipeline.jars", "there are no classes to load"),
     any("pipeline.object-reuse", "rows are never copied one by one"),
     any("pipeline.operator-chaining", OPERATORS),
     any("rest", PROCESSES),
-    any("restart-strategy.exponential-delay.attempts-before-reset-backoff", PAUSES),
-    any("restart-strategy.exponential-delay.jitter-factor", PAUSES),
+    any("restart-strategy.exponential-delay.attempts-before-reset-backoff", RESTART_DELAYS),
+    any("restart-strategy.exponential-delay.jitter-factor", RESTART_DELAYS),
     any("sql-client.display", SHOWN),
     any("sql-client.execution.max-table-result.rows", SHOWN),
     any("sql-client.execution.result-mode", SHOWN),
-    any("sql-client.verbose", "errors are always told in full"),
+    any("sql-client.verbose", "errors are always shown in full"),
     any("state.backend", STATE),
     any("state.checkpoint-storage", STATE),
     any("state.checkpoints", STATE),
     any("state.savepoints", STATE),
     any("table.display", SHOWN),
-    any("table.dml-sync", "a query waits for the INSERTs before it that end"),
+    any("table.dml-sync", "a query always waits for the bounded INSERTs before it"),
     only(
         "table.dynamic-table-options.enabled",
         &["true"],
-        "OPTIONS after a table's name are always obeyed",
-        "OPTIONS after a table's name are always obeyed",
+        "OPTIONS hints are always enabled",
+        "OPTIONS hints are always enabled",
     ),
     any("table.exec.async-lookup", OPERATORS),
     any("table.exec.async-scalar", OPERATORS),
-    any("table.exec.deduplicate", GATHERED),
-    only(
-        "table.exec.emit.allow-lateness",
-        &["0", "0 ms", "0 s"],
-        EARLY,
-        "rows that come too late are dropped",
-    ),
+    any("table.exec.deduplicate", BATCHED),
+    only("table.exec.emit.allow-lateness", &["0", "0 ms", "0 s"], EARLY, "late rows are dropped"),
     only("table.exec.emit.early-fire.enabled", &["false"], EARLY, EARLY),
     only("table.exec.emit.late-fire.enabled", &["false"], EARLY, EARLY),
     only(
         "table.exec.legacy-cast-behaviour",
         &["DISABLED"],
-        "a CAST that is not possible fails",
-        "a CAST that is not possible fails: TRY_CAST gives NULL",
+        "an invalid CAST fails",
+        "an invalid CAST fails; use TRY_CAST to get NULL",
     ),
     any("table.exec.local-hash-agg", OPERATORS),
-    any("table.exec.mini-batch", GATHERED),
+    any("table.exec.mini-batch", BATCHED),
     any("table.exec.operator-fusion-codegen", OPERATORS),
     any("table.exec.rank.topn-cache-size", OPERATORS),
     any("table.exec.simplify-operator-name-enabled", OPERATORS),
@@ -123,37 +118,37 @@ static KEYS: &[FlinkKey] = &[
     only(
         "table.exec.sink.type-length-enforcer",
         &["IGNORE"],
-        "texts are written as they are",
-        "texts are written as they are: write CAST(… AS VARCHAR(n))",
+        "strings are not truncated or padded",
+        "strings are not truncated or padded: write CAST(… AS VARCHAR(n))",
     ),
-    any("table.exec.sink.upsert-materialize", "changes of a key stay in their order"),
-    only(
-        "table.exec.sort.default-limit",
-        &["-1"],
-        "all rows are sorted",
-        "write LIMIT into the query",
-    ),
+    any("table.exec.sink.upsert-materialize", "the changes of a key always stay in order"),
+    only("table.exec.sort.default-limit", &["-1"], "all rows are sorted", "add LIMIT to the query"),
     any("table.exec.spill-compression", OPERATORS),
-    any("table.exec.uid", "operators find their state by what they do"),
+    any("table.exec.uid", "operator ids are derived from the query"),
     any("table.exec.window-agg.buffer-size-limit", OPERATORS),
     any("table.generated-code", OPERATORS),
-    any("table.optimizer", "there is one way to plan a query"),
+    any("table.optimizer", "the planner has no tuning options"),
     only("table.plan.compile.catalog-objects", &["ALL"], OPERATORS, OPERATORS),
-    any("table.planner", "there is one way to plan a query"),
-    only("table.sql-dialect", &["default"], "it is the only one", "the only dialect is default"),
+    any("table.planner", "the planner has no tuning options"),
+    only(
+        "table.sql-dialect",
+        &["default"],
+        "there is only one dialect",
+        "the only dialect is default",
+    ),
     any("taskmanager", PROCESSES),
 ];
 
 /// Says what a setting of Flink's makes of a value, `None` where Flink has no such setting or it
 /// is one here.
 pub(super) fn accept(key: &str, value: &str) -> Option<Result<String, InvalidSetting>> {
-    let FlinkKey { takes, why, otherwise, .. } = find(key)?;
+    let FlinkKey { accepted, reason, help, .. } = find(key)?;
     let is_taken = |known: &&str| known.eq_ignore_ascii_case(&value.trim().replace('-', "_"));
-    if takes.is_empty() || takes.contains(&value.trim()) || takes.iter().any(is_taken) {
-        return Some(Ok(format!("{key} makes no difference: {why}")));
+    if accepted.is_empty() || accepted.contains(&value.trim()) || accepted.iter().any(is_taken) {
+        return Some(Ok(format!("{key} has no effect: {reason}")));
     }
     let message = format!("setting '{key}' = '{value}' is not supported");
-    Some(Err(InvalidSetting { message, help: Some((*otherwise).to_owned()) }))
+    Some(Err(InvalidSetting { message, help: Some((*help).to_owned()) }))
 }
 
 /// Tells whether a key is one of Flink's that makes no difference.
@@ -190,12 +185,16 @@ mod tests {
 
     #[test]
     fn what_makes_no_difference_says_why() {
-        for (key, value, why) in [
-            ("execution.checkpointing.mode", "EXACTLY_ONCE", "every row counts exactly once"),
-            ("execution.checkpointing.mode", "at-least-once", "every row counts exactly once"),
-            ("Table.Exec.Mini-Batch.Enabled", "true", GATHERED),
-            ("table.optimizer.agg-phase-strategy", "TWO_PHASE", "there is one way to plan a query"),
-            ("restart-strategy.exponential-delay.jitter-factor", "0.1", PAUSES),
+        for (key, value, reason) in [
+            ("execution.checkpointing.mode", "EXACTLY_ONCE", "processing is always exactly-once"),
+            ("execution.checkpointing.mode", "at-least-once", "processing is always exactly-once"),
+            ("Table.Exec.Mini-Batch.Enabled", "true", BATCHED),
+            (
+                "table.optimizer.agg-phase-strategy",
+                "TWO_PHASE",
+                "the planner has no tuning options",
+            ),
+            ("restart-strategy.exponential-delay.jitter-factor", "0.1", RESTART_DELAYS),
             ("state.backend.type", "rocksdb", STATE),
             (
                 "table.exec.sink.not-null-enforcer",
@@ -203,7 +202,7 @@ mod tests {
                 "NULL in a NOT NULL column fails the INSERT",
             ),
         ] {
-            check(key, value, Ok(&format!("{key} makes no difference: {why}")));
+            check(key, value, Ok(&format!("{key} has no effect: {reason}")));
         }
     }
 
@@ -219,7 +218,7 @@ mod tests {
             "execution.checkpointing.mode",
             "NEVER",
             Err("setting 'execution.checkpointing.mode' = 'NEVER' is not supported \
-                 (it is EXACTLY_ONCE or AT_LEAST_ONCE)"),
+                 (use EXACTLY_ONCE or AT_LEAST_ONCE)"),
         );
     }
 

@@ -12,7 +12,7 @@ pub(super) struct Key {
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     /// Any text.
-    Text,
+    String,
     /// A duration; zero means never.
     Duration,
     /// A memory size.
@@ -37,14 +37,14 @@ pub(super) const NAME: &str = "pipeline.name";
 pub(super) const RESTARTS: &str = "restart-strategy.type";
 pub(super) const RATE_FAILURES: &str = "restart-strategy.failure-rate.max-failures-per-interval";
 pub(super) const RATE_INTERVAL: &str = "restart-strategy.failure-rate.failure-rate-interval";
-pub(super) const RATE_PAUSE: &str = "restart-strategy.failure-rate.delay";
-pub(super) const FIRST_PAUSE: &str = "restart-strategy.exponential-delay.initial-backoff";
-pub(super) const PAUSE_FACTOR: &str = "restart-strategy.exponential-delay.backoff-multiplier";
-pub(super) const LONGEST_PAUSE: &str = "restart-strategy.exponential-delay.max-backoff";
-pub(super) const CALM: &str = "restart-strategy.exponential-delay.reset-backoff-threshold";
+pub(super) const RATE_DELAY: &str = "restart-strategy.failure-rate.delay";
+pub(super) const INITIAL_BACKOFF: &str = "restart-strategy.exponential-delay.initial-backoff";
+pub(super) const BACKOFF_MULTIPLIER: &str = "restart-strategy.exponential-delay.backoff-multiplier";
+pub(super) const MAX_BACKOFF: &str = "restart-strategy.exponential-delay.max-backoff";
+pub(super) const RESET_BACKOFF: &str = "restart-strategy.exponential-delay.reset-backoff-threshold";
 pub(super) const FAILED_CHECKPOINTS: &str = "execution.checkpointing.tolerable-failed-checkpoints";
 pub(super) const ATTEMPTS: &str = "restart-strategy.fixed-delay.attempts";
-pub(super) const FIXED_PAUSE: &str = "restart-strategy.fixed-delay.delay";
+pub(super) const FIXED_DELAY: &str = "restart-strategy.fixed-delay.delay";
 pub(super) const MEMORY_BUDGET: &str = "state.memory-budget";
 pub(super) const RUNTIME_MODE: &str = "execution.runtime-mode";
 pub(super) const TIME_ZONE: &str = "table.local-time-zone";
@@ -60,25 +60,26 @@ pub(super) const KEYS: &[Key] = &[
         name: BUFFER_TIMEOUT,
         default: "5 ms",
         kind: Kind::Duration,
-        description: "how long rows may wait for their batch to fill",
+        description: "maximum time that rows wait for their batch to fill before they are sent",
     },
     Key {
         name: CHECKPOINT_INTERVAL,
         default: "10 s",
         kind: Kind::Duration,
-        description: "time between two checkpoints; 0 takes none but the final one",
+        description: "time between checkpoints; 0: only the final checkpoint",
     },
     Key {
         name: RUNTIME_MODE,
         default: "automatic",
         kind: Kind::OneOf(&["streaming", "batch", "automatic"]),
-        description: "how queries run: streaming, batch once all rows are there, or automatic",
+        description: "engine that runs a query: streaming, batch, or an automatic choice",
     },
     Key {
         name: SCHEDULER,
         default: "adaptive",
         kind: Kind::OneOf(&["adaptive", "default"]),
-        description: "adaptive: jobs follow the cluster's slots, up to the parallelism asked for",
+        description: "adaptive: jobs rescale as slots come and go, up to their requested \
+            parallelism",
     },
     Key {
         name: PARALLELISM,
@@ -90,68 +91,68 @@ pub(super) const KEYS: &[Key] = &[
         name: MAX_PARALLELISM,
         default: "256",
         kind: Kind::Number { min: 1, max: 32768 },
-        description: "number of key groups, fixed for the life of a job's state",
+        description: "number of key groups; limits parallelism and cannot change on restore",
     },
-    Key { name: NAME, default: "", kind: Kind::Text, description: "the name of the job" },
+    Key { name: NAME, default: "", kind: Kind::String, description: "name of the job" },
     Key {
-        name: PAUSE_FACTOR,
+        name: BACKOFF_MULTIPLIER,
         default: "2",
         kind: Kind::Number { min: 1, max: 100 },
-        description: "how many times as long as the one before each pause is",
+        description: "exponential-delay: factor by which the delay grows with each restart",
     },
     Key {
-        name: FIRST_PAUSE,
+        name: INITIAL_BACKOFF,
         default: "100 ms",
         kind: Kind::Duration,
-        description: "the pause before a job that has failed is started again",
+        description: "exponential-delay: delay before the first restart",
     },
     Key {
-        name: LONGEST_PAUSE,
+        name: MAX_BACKOFF,
         default: "30 s",
         kind: Kind::Duration,
-        description: "the longest such pause",
+        description: "exponential-delay: maximum delay before a restart",
     },
     Key {
-        name: CALM,
+        name: RESET_BACKOFF,
         default: "10 min",
         kind: Kind::Duration,
-        description: "after so long without a failure pauses are short again",
+        description: "exponential-delay: time without a failure that resets the delay; 0: never",
     },
     Key {
-        name: RATE_PAUSE,
+        name: RATE_DELAY,
         default: "1 s",
         kind: Kind::Duration,
-        description: "the pause before a job is started again where the strategy is failure-rate",
+        description: "failure-rate: delay before a restart",
     },
     Key {
         name: RATE_INTERVAL,
         default: "1 min",
         kind: Kind::Duration,
-        description: "within which time that strategy counts failures",
+        description: "failure-rate: interval in which failures are counted",
     },
     Key {
         name: RATE_FAILURES,
         default: "1",
         kind: Kind::Number { min: 0, max: 1_000_000_000 },
-        description: "how many of them a job outlives",
+        description: "failure-rate: failures per interval that a job survives",
     },
     Key {
         name: ATTEMPTS,
         default: "1",
         kind: Kind::Number { min: 0, max: 1_000_000_000 },
-        description: "how often a job is started again where the strategy is fixed-delay",
+        description: "fixed-delay: maximum number of restarts",
     },
     Key {
-        name: FIXED_PAUSE,
+        name: FIXED_DELAY,
         default: "1 s",
         kind: Kind::Duration,
-        description: "the pause before that",
+        description: "fixed-delay: delay before a restart",
     },
     Key {
         name: FAILED_CHECKPOINTS,
         default: "",
         kind: Kind::Number { min: 0, max: 1_000_000_000 },
-        description: "how many checkpoints may fail in a row before the job does; unset: any number",
+        description: "consecutive checkpoint failures that a job survives; unset: any number",
     },
     Key {
         name: RESTARTS,
@@ -164,49 +165,51 @@ pub(super) const KEYS: &[Key] = &[
             "off",
             "disable",
         ]),
-        description: "how a job goes on after a failure that may pass, such as a lost worker",
+        description: "how a job restarts after a transient failure, such as a lost worker",
     },
     Key {
         name: MEMORY_BUDGET,
         default: "",
         kind: Kind::Memory,
-        description: "state that one worker may hold for a job; unset: up to the worker's memory limit",
+        description: "memory that a job may use on one worker; unset: the worker's memory limit",
     },
     Key {
         name: STATEMENT_TIMEOUT,
         default: "0 ms",
         kind: Kind::Duration,
-        description: "cancel a query or bounded INSERT that takes longer, unless it was submitted; 0: never",
+        description: "cancel a query or bounded INSERT that takes longer, unless it was \
+            submitted; 0: never",
     },
     Key {
         name: ARITHMETIC_OVERFLOW,
         default: "error",
         kind: Kind::OneOf(&["error", "wrap"]),
-        description: "what whole numbers do that do not fit their type: error, or wrap as Flink does",
+        description: "on integer overflow: error fails the query, wrap wraps around as in Flink",
     },
     Key {
         name: IDLE_TIMEOUT,
         default: "0 ms",
         kind: Kind::Duration,
-        description: "after this long without rows a source no longer holds the watermark back; 0: never",
+        description: "time without rows after which a split no longer holds back the \
+            watermark; 0: never",
     },
     Key {
         name: STAYS_OPEN,
         default: "0 ms",
         kind: Kind::Duration,
-        description: "how long sources stay open after their last row, to see what comes before the end",
+        description: "time that sources stay open after their last row, to observe early output",
     },
     Key {
         name: STATE_TTL,
         default: "0 ms",
         kind: Kind::Duration,
-        description: "state unused for this long may be dropped; 0: never",
+        description: "state that is unused for this long may expire; 0: never",
     },
     Key {
         name: TIME_ZONE,
         default: "UTC",
         kind: Kind::Utc,
-        description: "the session's time zone",
+        description: "session time zone; only UTC is supported",
     },
 ];
 

@@ -12,10 +12,11 @@ use sqlparser::tokenizer::Span;
 
 pub(crate) use self::keys::PARALLELISM_MAX;
 use self::keys::{
-    ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BUFFER_TIMEOUT, CALM, CHECKPOINT_INTERVAL,
-    FAILED_CHECKPOINTS, FIRST_PAUSE, FIXED_PAUSE, IDLE_TIMEOUT, KEYS, Key, Kind, LONGEST_PAUSE,
-    MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, PAUSE_FACTOR, RATE_FAILURES, RATE_INTERVAL,
-    RATE_PAUSE, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL, STATEMENT_TIMEOUT, STAYS_OPEN,
+    ALIASES, ARITHMETIC_OVERFLOW, ATTEMPTS, BACKOFF_MULTIPLIER, BUFFER_TIMEOUT,
+    CHECKPOINT_INTERVAL, FAILED_CHECKPOINTS, FIXED_DELAY, IDLE_TIMEOUT, INITIAL_BACKOFF, KEYS, Key,
+    Kind, MAX_BACKOFF, MAX_PARALLELISM, MEMORY_BUDGET, NAME, PARALLELISM, RATE_DELAY,
+    RATE_FAILURES, RATE_INTERVAL, RESET_BACKOFF, RESTARTS, RUNTIME_MODE, SCHEDULER, STATE_TTL,
+    STATEMENT_TIMEOUT, STAYS_OPEN,
 };
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
@@ -90,7 +91,7 @@ impl Settings {
         if let Some((_, known, Some(default))) = alias
             && value == *default
         {
-            let message = format!("{key} makes no difference: {known} holds");
+            let message = format!("{key} has no effect: {known} applies");
             return Ok(SetOutcome::MakesNoDifference(message));
         }
         let key = find(alias.map_or(key, |(_, known, _)| *known))?;
@@ -217,19 +218,19 @@ impl Settings {
         let pause = |key| self.duration(key).unwrap_or_default();
         match self.value(RESTARTS).to_ascii_lowercase().as_str() {
             "exponential-delay" => RestartStrategy {
-                pause: pause(FIRST_PAUSE),
-                factor: self.number(PAUSE_FACTOR) as u32,
-                pause_max: pause(LONGEST_PAUSE),
-                calm: self.duration(CALM).unwrap_or(Duration::MAX),
+                pause: pause(INITIAL_BACKOFF),
+                factor: self.number(BACKOFF_MULTIPLIER) as u32,
+                pause_max: pause(MAX_BACKOFF),
+                calm: self.duration(RESET_BACKOFF).unwrap_or(Duration::MAX),
                 ..RestartStrategy::default()
             },
             "failure-rate" => RestartStrategy::failure_rate(
                 self.number(RATE_FAILURES) as u32,
                 pause(RATE_INTERVAL),
-                pause(RATE_PAUSE),
+                pause(RATE_DELAY),
             ),
             "fixed-delay" => {
-                RestartStrategy::fixed(self.number(ATTEMPTS) as u32, pause(FIXED_PAUSE))
+                RestartStrategy::fixed(self.number(ATTEMPTS) as u32, pause(FIXED_DELAY))
             }
             _ => RestartStrategy::none(),
         }
@@ -257,7 +258,7 @@ impl Kind {
     /// Succeeds, or tells what is expected.
     fn check(self, value: &str) -> Result<(), String> {
         let valid = match self {
-            Self::Text => true,
+            Self::String => true,
             Self::Duration => parse_duration(value).is_some(),
             Self::Memory => parse_memory(value).is_some_and(|bytes| bytes > 0),
             Self::Number { min, max } => {
@@ -271,17 +272,18 @@ impl Kind {
 
     fn expected(self) -> String {
         match self {
-            Self::Text => "a text".to_owned(),
+            Self::String => "a string".to_owned(),
             Self::Duration => "a duration such as '10 s', '500 ms' or '1 min'".to_owned(),
             Self::Memory => "a size such as '512 mb' or '8 gb'".to_owned(),
-            Self::Number { min, max } => format!("a number from {min} to {max}"),
+            Self::Number { min, max } => format!("an integer from {min} to {max}"),
             Self::OneOf(values) => values.join(" or "),
             Self::Utc => "UTC".to_owned(),
         }
     }
 
     fn help(self) -> Option<String> {
-        let help = "times are kept and shown in UTC; add an INTERVAL for those of another place";
+        let help =
+            "timestamps are stored and shown in UTC; add an INTERVAL to convert to another zone";
         matches!(self, Self::Utc).then(|| help.to_owned())
     }
 }
@@ -289,7 +291,7 @@ impl Kind {
 fn find(key: &str) -> Result<&'static Key, InvalidSetting> {
     KEYS.iter().find(|known| known.name.eq_ignore_ascii_case(key)).ok_or_else(|| {
         let help = suggest(key, KEYS.iter().map(|key| key.name)).map_or_else(
-            || "SET; lists the settings".to_owned(),
+            || "SHOW SETTINGS lists all settings".to_owned(),
             |name| format!("did you mean '{name}'?"),
         );
         InvalidSetting { message: format!("there is no setting '{key}'"), help: Some(help) }

@@ -82,7 +82,7 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
         let message = "a window of processing time over an updating input is not supported";
         return refuse(
             message.to_owned(),
-            "a row would be taken back from another window than it came to",
+            "a retraction could fall into a different window than the row that it retracts",
         );
     };
     // Where no watermark comes before the end nothing is late.
@@ -96,10 +96,12 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
         return Ok(());
     }
     let window = table.window;
-    let message = format!("{window} over {time}, whose rows come behind the watermark");
+    let message = format!(
+        "{window} over {time}: the column is not a time attribute here, so its rows would be late"
+    );
     Err(fail(
         SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message)
-            .with_help("cut windows by the time of a stream, or by the window_time of a window"),
+            .with_help("use the event time of a table, or the window_time of another window"),
     ))
 }
 
@@ -118,9 +120,9 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
             {
                 let name = call.func.name().to_uppercase();
                 let message =
-                    format!("{name}() over an updating query is not supported in this place");
-                let help = "a row that is taken back would have another value than when it came; \
-                            make it a column in a subquery";
+                    format!("{name}() over an updating query is not supported in this position");
+                let help = "a retraction would get a different value than its row; compute \
+                    it as a column of a subquery";
                 // Nor is it what was asked for that batch has one value at the end.
                 let code = SqlErrorCode::InvalidStatement;
                 Err(fail(SqlError::at(code, Span::empty(), message).with_help(help)))
@@ -134,7 +136,7 @@ fn values_of_updates(node: &Derived<'_>) -> Result<()> {
 fn of_join(join: &Join, left: &Properties, right: &Properties) -> Result<()> {
     if join.null_aware {
         let help = "write NOT EXISTS (SELECT … WHERE …)";
-        return refuse("NOT IN with a query in this place is not supported".to_owned(), help);
+        return refuse("NOT IN with a subquery in this position is not supported".to_owned(), help);
     }
     let JoinMethod::Window(pairs) = JoinMethod::of(join, left, right)? else { return Ok(()) };
     let (one, other) = (pairs.left.kind.window, pairs.right.kind.window);

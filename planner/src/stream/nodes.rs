@@ -90,7 +90,7 @@ macro_rules! known_nodes {
             $(if let Some(node) = node.downcast_ref::<$node>() {
                 return node.properties(inputs, results);
             })*
-            plan_err!("a node of somebody else's: {}", extension.node.name())
+            plan_err!("unknown extension node: {}", extension.node.name())
         }
     };
 }

@@ -129,7 +129,9 @@ impl UserDefinedLogicalNodeCore for SessionTable {
         mut inputs: Vec<LogicalPlan>,
     ) -> Result<Self> {
         let input = inputs.pop().filter(|_| inputs.is_empty() && !exprs.is_empty());
-        let Some(input) = input else { return plan_err!("sessions of one input, by a time") };
+        let Some(input) = input else {
+            return plan_err!("a session node needs one input and a time column");
+        };
         let time = exprs.remove(0);
         let table = Self::try_new(input.clone(), exprs, time, self.gap_ms)?;
         if self.is_of_lines { table.of_lines(input) } else { Ok(table) }

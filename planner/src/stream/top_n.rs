@@ -169,7 +169,7 @@ impl UserDefinedLogicalNodeCore for TopN {
         let (Some(input), true, Some((keys, order))) =
             (inputs.pop(), inputs.is_empty(), exprs.split_at_checked(self.keys.len()))
         else {
-            return plan_err!("the first rows of one input, by keys and an order");
+            return plan_err!("a Top-N node needs one input, its keys and its sort keys");
         };
         let order_by = self.order_by.iter().zip(order);
         let order_by = order_by.map(|(sort, expr)| SortExpr { expr: expr.clone(), ..sort.clone() });

@@ -40,8 +40,9 @@ pub(crate) fn decorrelate_outer_join(join: &Join) -> Result<Option<LogicalPlan>>
         return Ok(None);
     }
     if !is_repeatable(&join.left)? || !is_repeatable(&join.right)? {
-        let message = "a subquery about both sides of an outer join is not supported where they have LIMIT, OVER, RANDOM or the time";
-        let help = "write that side into a table first, or ask the subquery about one side";
+        let message = "a subquery that refers to both sides of an outer join is not \
+            supported if a side uses LIMIT, OVER, RANDOM or the current time";
+        let help = "write that side to a table first, or refer to only one side in the subquery";
         return Err(fail(unsupported(Span::empty(), message).with_help(help)));
     }
     let (left, right) = (of_side(&join.left, condition), of_side(&join.right, condition));

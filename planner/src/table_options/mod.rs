@@ -29,16 +29,25 @@ pub(crate) fn check_hint(
     for option in options.iter_mut() {
         if option.key == "connector" {
             let message = "a hint cannot change a table's connector";
-            return refused(option.key_span, message, "CREATE TABLE … LIKE makes another table");
+            return refused(
+                option.key_span,
+                message,
+                "use CREATE TABLE … LIKE to define a table with other options",
+            );
         }
         if [CHANGELOG_COLUMN, CHANGELOG_MODE].contains(&&*option.key) {
             let message = "a hint cannot make a table a changelog";
-            return refused(option.key_span, message, "CREATE TABLE … LIKE makes another table");
+            return refused(
+                option.key_span,
+                message,
+                "use CREATE TABLE … LIKE to define a table with other options",
+            );
         }
         if option.key == "path" {
             if path::is_relative(&option.value) && context.base_directory.is_none() {
-                let message = "a view cannot have a relative path: it may be read anywhere";
-                return refused(option.value_span, message, "write the whole path");
+                let message =
+                    "a view cannot have a relative path, because it may be used from any directory";
+                return refused(option.value_span, message, "use an absolute path");
             }
             option.value = absolute_url(&option.value, context.base_directory.unwrap_or_default());
         }
@@ -103,9 +112,10 @@ fn check_changelog(
     }
     let option = options.iter().find(|option| option.key == CHANGELOG_COLUMN);
     let span = option.map_or(whole, |option| option.value_span);
-    let message =
-        format!("column '{name}' has the kinds of changes, and is none of the table's rows");
-    let help = "leave it out of the columns: in the files it stands before them";
+    let message = format!(
+        "column '{name}' is the 'changelog.column' and cannot be declared as a table column"
+    );
+    let help = "remove it from the column list; in the files it precedes the declared columns";
     Err(SqlError::at(SqlErrorCode::InvalidOption, span, message).with_help(help).into())
 }
 
@@ -113,12 +123,12 @@ fn wrong_mode(table: &TableDefinition) -> Option<&'static str> {
     table.options.get(CHANGELOG_MODE).filter(|mode| !mode.eq_ignore_ascii_case("all"))?;
     let columns = table.connector_options();
     let faults = [
-        (!table.has_upserts(), "'changelog.mode' is 'all' or 'upsert'"),
-        (table.lines().is_none(), "upserts need a 'changelog.column'"),
-        (table.primary_key.is_empty(), "upserts need a PRIMARY KEY … NOT ENFORCED"),
+        (!table.has_upserts(), "'changelog.mode' must be 'all' or 'upsert'"),
+        (table.lines().is_none(), "an upsert table requires a 'changelog.column'"),
+        (table.primary_key.is_empty(), "an upsert table requires a PRIMARY KEY … NOT ENFORCED"),
         (
             !columns.partition_by.iter().all(|it| columns.primary_key.contains(it)),
-            "upserts are partitioned by columns of their PRIMARY KEY only",
+            "an upsert table can be partitioned only by columns of its PRIMARY KEY",
         ),
     ];
     faults.into_iter().find_map(|(is_wrong, message)| is_wrong.then_some(message))

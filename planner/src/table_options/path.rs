@@ -57,7 +57,9 @@ pub(super) fn wrong_scheme(url: &str) -> Option<String> {
     let (scheme, _) = url.split_once("://")?;
     let known = SCHEMES.join(", ");
     let wrong = !SCHEMES.contains(&scheme);
-    wrong.then(|| format!("path '{url}': scheme '{scheme}' is none of {known}"))
+    wrong.then(|| {
+        format!("path '{url}': unsupported scheme '{scheme}'; the supported schemes are {known}")
+    })
 }
 
 #[cfg(test)]
@@ -69,7 +71,10 @@ mod tests {
         assert_eq!(wrong_scheme("file:///x"), None);
         assert_eq!(wrong_scheme("sdfs:///x"), None);
         let wrong = wrong_scheme("s3://x").expect("is wrong");
-        assert_eq!(wrong, "path 's3://x': scheme 's3' is none of file, sdfs");
+        assert_eq!(
+            wrong,
+            "path 's3://x': unsupported scheme 's3'; the supported schemes are file, sdfs"
+        );
     }
 
     #[test]

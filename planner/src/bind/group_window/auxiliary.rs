@@ -59,11 +59,11 @@ impl WindowColumns<'_> {
         match self.window {
             Some(window) if kind(window) == Some(function) && same(call, window) => Ok(()),
             Some(window) => wrong(
-                format!("{call} is of another window than the query groups by"),
+                format!("{call} does not match the window in GROUP BY"),
                 format!("the query groups by {window}"),
             ),
             None => wrong(
-                format!("{} stands without GROUP BY {function}(…)", call.name),
+                format!("{} requires GROUP BY {function}(…)", call.name),
                 format!("add GROUP BY {function}{}", call.args),
             ),
         }

@@ -181,7 +181,9 @@ fn by_name(function: &str, span: Span, written: Vec<FunctionArg>) -> Result<Vec<
     if written.len() > names.len() {
         let message = format!("{function} takes {} arguments, not {}", names.len(), written.len());
         let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
-        return Err(fail(error.with_help(format!("they are {function}({})", names.join(", ")))));
+        return Err(fail(
+            error.with_help(format!("the arguments are {function}({})", names.join(", "))),
+        ));
     }
     let arguments = written.into_iter().zip(names).map(|(argument, name)| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => named(Ident::new(*name), expr),

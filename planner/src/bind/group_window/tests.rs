@@ -66,19 +66,19 @@ fn parts_of_the_window_that_is_grouped_by_are_its_columns() {
 fn parts_of_another_window_are_refused() {
     check_error(
         "SELECT k,\n TUMBLE_START(ts, INTERVAL '5' SECOND) FROM l\n GROUP BY k, TUMBLE(ts, INTERVAL '1' MINUTE)",
-        "invalid_statement 2:2: TUMBLE_START(ts, INTERVAL '5' SECOND) is of another window than the query groups by (the query groups by TUMBLE(ts, INTERVAL '1' MINUTE))",
+        "invalid_statement 2:2: TUMBLE_START(ts, INTERVAL '5' SECOND) does not match the window in GROUP BY (the query groups by TUMBLE(ts, INTERVAL '1' MINUTE))",
     );
     check_error(
         "SELECT HOP_END(ts, INTERVAL '1' MINUTE) FROM l GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)",
-        "invalid_statement 1:8: HOP_END(ts, INTERVAL '1' MINUTE) is of another window than the query groups by (the query groups by TUMBLE(ts, INTERVAL '1' MINUTE))",
+        "invalid_statement 1:8: HOP_END(ts, INTERVAL '1' MINUTE) does not match the window in GROUP BY (the query groups by TUMBLE(ts, INTERVAL '1' MINUTE))",
     );
     check_error(
         "SELECT TUMBLE_PROCTIME(ts, INTERVAL '1' MINUTE) FROM l\nGROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)",
-        "invalid_statement 1:8: TUMBLE_PROCTIME of a window over event time (write TUMBLE_ROWTIME)",
+        "invalid_statement 1:8: TUMBLE_PROCTIME cannot be used with a window over event time (write TUMBLE_ROWTIME)",
     );
     check_error(
         "SELECT TUMBLE_ROWTIME(p, INTERVAL '1' MINUTE) FROM l\nGROUP BY TUMBLE(p, INTERVAL '1' MINUTE)",
-        "invalid_statement 1:8: TUMBLE_ROWTIME of a window over processing time (write TUMBLE_PROCTIME)",
+        "invalid_statement 1:8: TUMBLE_ROWTIME cannot be used with a window over processing time (write TUMBLE_PROCTIME)",
     );
     for sql in [
         "SELECT TUMBLE_START(ts, INTERVAL '10' SECOND) FROM l",
@@ -86,7 +86,7 @@ fn parts_of_another_window_are_refused() {
     ] {
         check_error(
             sql,
-            "invalid_statement 1:8: TUMBLE_START stands without GROUP BY TUMBLE(…) (add GROUP BY TUMBLE(ts, INTERVAL '10' SECOND))",
+            "invalid_statement 1:8: TUMBLE_START requires GROUP BY TUMBLE(…) (add GROUP BY TUMBLE(ts, INTERVAL '10' SECOND))",
         );
     }
 }
@@ -95,15 +95,15 @@ fn parts_of_another_window_are_refused() {
 fn wrong_arguments_stand_at_the_call() {
     check_error(
         "SELECT COUNT(*)\nFROM l GROUP BY TUMBLE(ts)",
-        "invalid_statement 2:17: TUMBLE lacks SIZE (the arguments are TUMBLE(TIMECOL, SIZE, OFFSET); OFFSET may be left out)",
+        "invalid_statement 2:17: TUMBLE requires the argument SIZE (the arguments are TUMBLE(TIMECOL, SIZE, OFFSET); OFFSET is optional)",
     );
     check_error(
         "SELECT COUNT(*)\nFROM l GROUP BY HOP(ts, INTERVAL '7' SECOND, INTERVAL '20' SECOND)",
-        "invalid_statement 2:17: HOP needs a size that is a multiple of its slide (the arguments are HOP(TIMECOL, SLIDE, SIZE, OFFSET); OFFSET may be left out)",
+        "invalid_statement 2:17: HOP needs a size that is a multiple of its slide (the arguments are HOP(TIMECOL, SLIDE, SIZE, OFFSET); OFFSET is optional)",
     );
     check_error(
         "SELECT COUNT(*)\nFROM l GROUP BY TUMBLE(ts, INTERVAL '1' SECOND, INTERVAL '0' SECOND, 1)",
-        "invalid_statement 2:17: TUMBLE takes 3 arguments, not 4 (they are TUMBLE(TIMECOL, SIZE, OFFSET))",
+        "invalid_statement 2:17: TUMBLE takes 3 arguments, not 4 (the arguments are TUMBLE(TIMECOL, SIZE, OFFSET))",
     );
 }
 
@@ -121,6 +121,6 @@ fn a_window_without_its_time_is_of_the_only_event_time() {
     );
     check_error(
         "SELECT COUNT(*) FROM timeless GROUP BY tumble(interval '1 minute')",
-        "invalid_statement 1:40: TUMBLE over a table that has no event time (the arguments are TUMBLE(TIMECOL, SIZE, OFFSET); OFFSET may be left out)",
+        "invalid_statement 1:40: TUMBLE over a table that has no event time (the arguments are TUMBLE(TIMECOL, SIZE, OFFSET); OFFSET is optional)",
     );
 }

@@ -108,7 +108,7 @@ impl Call {
         self.check_kind(domain == TimeDomain::Event)?;
         let length = |name, context: &mut dyn RelationPlannerContext| match self.argument(name)? {
             Some(expr) => milliseconds(expr, context),
-            None => Err(self.wrong(format!("{} lacks {name}", self.function))),
+            None => Err(self.wrong(format!("{} requires the argument {name}", self.function))),
         };
         let offset_ms = match self.argument("OFFSET")? {
             Some(expr) => milliseconds(expr, context)?,
@@ -165,7 +165,7 @@ impl Call {
             Window::Cumulate { size_ms, step_ms, .. } => (size_ms, step_ms, "step"),
         };
         if size <= 0 || part <= 0 {
-            return Err(self.wrong(format!("{} needs positive lengths of time", self.function)));
+            return Err(self.wrong(format!("{} requires positive intervals", self.function)));
         }
         if size % part != 0 {
             return Err(self.wrong(format!(
@@ -182,9 +182,10 @@ impl Call {
         let Some(name) = WINDOW_COLUMNS.iter().copied().find(|name| is_taken(name)) else {
             return Ok(());
         };
-        let message = format!("{} adds '{name}', which the table has already", self.function);
+        let message =
+            format!("{} adds the column '{name}', which the table already has", self.function);
         let error = SqlError::at(SqlErrorCode::Ambiguous, self.span, message);
-        Err(fail(error.with_help(format!("select it under another name: {name} AS first_{name}"))))
+        Err(fail(error.with_help(format!("rename it in a subquery: {name} AS first_{name}"))))
     }
 
     fn wrong(&self, message: String) -> datafusion::error::DataFusionError {
@@ -192,7 +193,7 @@ impl Call {
         let forms = format!("{}({})", self.function, names.join(", "));
         fail(
             SqlError::at(SqlErrorCode::InvalidStatement, self.span, message)
-                .with_help(format!("the arguments are {forms}; OFFSET may be left out")),
+                .with_help(format!("the arguments are {forms}; OFFSET is optional")),
         )
     }
 
@@ -219,7 +220,7 @@ impl Call {
         let Some(span) = self.asked(wrong) else { return Ok(()) };
         let asked = wrong.trim_start_matches("its ");
         let function = self.function;
-        let message = format!("{function}_{asked} of a window over {kind} time");
+        let message = format!("{function}_{asked} cannot be used with a window over {kind} time");
         let error = SqlError::at(SqlErrorCode::InvalidStatement, span, message);
         Err(fail(error.with_help(format!("write {function}_{right}"))))
     }
@@ -240,7 +241,7 @@ impl Call {
             if matches {
                 return match value {
                     FunctionArgExpr::Expr(expr) => Ok(Some(expr)),
-                    other => Err(self.wrong(format!("{other} is no argument"))),
+                    other => Err(self.wrong(format!("{other} is not a valid argument"))),
                 };
             }
         }
@@ -304,7 +305,7 @@ impl Call {
             if self.is_grouped() && self.argument(length)?.is_some() {
                 return Ok((Some(self.only_event_time(input)?), TimeDomain::Event));
             }
-            return Err(self.wrong(format!("{} lacks its time's column", self.function)));
+            return Err(self.wrong(format!("{} requires a time column", self.function)));
         };
         let (names, span) = match argument {
             SqlExpr::Function(call) => (descriptor(call), call.span()),
@@ -329,7 +330,10 @@ impl Call {
                 SqlError::at(
                     SqlErrorCode::InvalidStatement,
                     span,
-                    format!("{} over '{}', which is no time attribute", self.function, column.name),
+                    format!(
+                        "{} over '{}', which is not a time attribute",
+                        self.function, column.name
+                    ),
                 )
                 .with_help(no_time(input, &column.name)),
             )),
@@ -367,13 +371,16 @@ fn no_time(input: &LogicalPlan, column: &str) -> String {
             .is_some_and(|watermark| unaliased(&watermark.time).qualified_name().1 == column))
     };
     if input.exists(is_its).unwrap_or(false) {
-        return "it is one in its own table, but not behind a join that looks it up or may lack it, \
-                nor behind an aggregation"
+        return "it is a time attribute of its table, but not after an aggregation, or on \
+            the lookup side or nullable side of a join"
             .to_owned();
     }
     let is_joined = input.exists(|plan| Ok(matches!(plan, LogicalPlan::Join(_)))).unwrap_or(false);
-    let but =
-        if is_joined { "; a join that looks a time up or may lack it makes it none" } else { "" };
+    let but = if is_joined {
+        "; a column on the lookup side or nullable side of a join is not a time attribute"
+    } else {
+        ""
+    };
     format!("declare WATERMARK FOR {column} in CREATE TABLE, or a column AS PROCTIME(){but}")
 }
 
@@ -455,7 +462,7 @@ fn milliseconds(expr: &SqlExpr, context: &mut dyn RelationPlannerContext) -> Res
         _ => None,
     };
     length.ok_or_else(|| {
-        let message = format!("expected a length of time, found {expr}");
+        let message = format!("expected a fixed-length interval, found {expr}");
         fail(
             SqlError::at(SqlErrorCode::Type, expr.span(), message).with_help(
                 "write it as INTERVAL '10' SECOND; months and years have no fixed length",

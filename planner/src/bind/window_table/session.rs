@@ -19,11 +19,11 @@ impl Call {
         let (time, domain) = self.time(&input)?;
         self.check_kind(domain == TimeDomain::Event)?;
         let Some(gap) = self.argument("GAP")? else {
-            return Err(self.wrong("SESSION lacks GAP".to_owned()));
+            return Err(self.wrong("SESSION requires the argument GAP".to_owned()));
         };
         let gap_ms = milliseconds(gap, context)?;
         if gap_ms <= 0 {
-            return Err(self.wrong("SESSION needs a positive length of time".to_owned()));
+            return Err(self.wrong("SESSION requires a positive gap".to_owned()));
         }
         self.check_names(&input)?;
         let key = |key: &SqlExpr| {
@@ -31,7 +31,8 @@ impl Call {
                 SqlExpr::Identifier(name) => std::slice::from_ref(name),
                 SqlExpr::CompoundIdentifier(names) => names.as_slice(),
                 other => {
-                    let message = format!("GROUP BY {other} beside SESSION is not supported");
+                    let message =
+                        format!("GROUP BY {other} together with SESSION is not supported");
                     let help = "compute it in a subquery and group by its column";
                     return Err(fail(unsupported(other.span(), message).with_help(help)));
                 }

@@ -25,7 +25,7 @@ pub(super) fn wrong_arguments(call: &[&str]) -> Option<Diagnosis> {
 fn does_not_take(name: &str, types: &str) -> Diagnosis {
     let types = with_sql_types(types);
     let types = match types.as_str() {
-        "" => return of_types(format!("{} takes arguments, here are none", sql_name(name))),
+        "" => return of_types(format!("{} requires arguments", sql_name(name))),
         _ if has_several(&types) => format!("({types})"),
         _ => types,
     };
@@ -98,13 +98,13 @@ pub(super) fn window_function(name: &[&str]) -> Option<Diagnosis> {
         return None;
     }
     let help = Some(format!("group by {name}(…), or select from TABLE({name}(…))"));
-    Some(Diagnosis { help, ..of_types(format!("{name} is no function of single rows")) })
+    Some(Diagnosis { help, ..of_types(format!("{name} is not a scalar function")) })
 }
 
 pub(super) fn not_grouped(column: &[&str]) -> Option<Diagnosis> {
     let column = column[0].rsplit_once('.').map_or(column[0], |(_, name)| name);
     let message = format!("column '{column}' must be in GROUP BY or inside an aggregate");
-    let help = format!("add {column} to GROUP BY, or take for example MAX({column})");
+    let help = format!("add {column} to GROUP BY, or use an aggregate such as MAX({column})");
     Some(Diagnosis { help: Some(help), ..of_types(message) })
 }
 
@@ -130,14 +130,14 @@ pub(super) fn set_columns(kind: &[&str]) -> Option<Diagnosis> {
 
 pub(super) fn one_column(found: &[&str]) -> Option<Diagnosis> {
     let count = found[0].split(", ").count();
-    let message = format!("a subquery that stands for a value has 1 column, this one has {count}");
+    let message = format!("the subquery must return 1 column, not {count}");
     Some(of_types(message))
 }
 
 pub(super) fn values_types(of: &[&str]) -> Option<Diagnosis> {
     let [row, column, before, found] = of else { return None };
     let (row, column) = (row.parse::<usize>().ok()? + 1, column.parse::<usize>().ok()? + 1);
-    let types = with_sql_types(&format!("{before}, in row {row} it is {found}"));
+    let types = with_sql_types(&format!("{before}, but {found} in row {row}"));
     let described = of_types(format!("column {column} of VALUES is {types}"));
     Some(Diagnosis { help: Some(CAST.to_owned()), ..described })
 }
@@ -148,13 +148,13 @@ pub(super) fn case_types(of: &[&str]) -> Option<Diagnosis> {
         [branches, otherwise] => format!("{branches} and {otherwise}"),
         _ => return None,
     };
-    Some(of_types(format!("the branches of CASE are {}", with_sql_types(&types))))
+    Some(of_types(format!("the branches of CASE have no common type: {}", with_sql_types(&types))))
 }
 
 pub(super) fn arithmetic(operation: &[&str]) -> Option<Diagnosis> {
     let mut described = of_types(format!("cannot compute {}", with_sql_types(operation[0])));
     if operation[0].contains("Utf8") {
-        described.help = Some("write CAST(… AS …) around the text".to_owned());
+        described.help = Some("convert the string with CAST(… AS …)".to_owned());
     }
     Some(described)
 }

@@ -46,8 +46,8 @@ const fn made(theirs: &'static str, make: fn(&[&str]) -> Option<Diagnosis>) -> T
     Translation { theirs, code: Type, ours: Made(make), help: "", place: Expression }
 }
 
-const CAST: &str = "write CAST(… AS …) around one of them";
-const IN_FROM: &str = "compute it in a query of its own, in FROM";
+const CAST: &str = "cast one of them to the type of the other";
+const IN_FROM: &str = "compute it in a subquery in FROM";
 
 /// All that is known, what says more before what says less.
 pub(super) const TRANSLATIONS: &[Translation] = &[
@@ -55,11 +55,11 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "Source table contains {} columns but only {} names given as column alias",
-        "the alias names {1r} columns, the rows have {0r}",
+        "the alias names {1r} columns, but the table has {0r}",
         "",
         Expression,
     ),
-    reworded(Type, "Invalid qualifier {}", "'{0r}' has no columns of its own", "", Expression),
+    reworded(Type, "Invalid qualifier {}", "'{0r}' is not a table in this query", "", Expression),
     // Calls.
     made("array_element does not support type {}.", elements),
     made("No function matches the given name and argument types '{}({})'.{}", wrong_arguments),
@@ -102,21 +102,21 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "WITHIN GROUP is only supported for ordered-set",
-        "WITHIN GROUP is for functions such as PERCENTILE_CONT",
+        "WITHIN GROUP requires an ordered-set aggregate such as PERCENTILE_CONT",
         "",
         Expression,
     ),
     reworded(
         Type,
         "In an aggregate with DISTINCT, ORDER BY expressions must",
-        "an aggregate of DISTINCT values is ordered by these values only",
+        "an aggregate with DISTINCT can be ordered only by its arguments",
         "",
         Expression,
     ),
     reworded(
         Type,
         "rgument {} to grouping function is not in grouping columns",
-        "GROUPING takes what the query groups by, not {0c}",
+        "GROUPING takes a GROUP BY expression, not {0c}",
         "",
         Expression,
     ),
@@ -126,8 +126,8 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "HAVING clause references: ",
-        "HAVING takes aggregates, and what the query groups by",
-        "use WHERE for single rows",
+        "HAVING can refer only to aggregates and GROUP BY expressions",
+        "use WHERE to filter individual rows",
         Clause,
     ),
     made(
@@ -138,7 +138,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
         Type,
         "QUALIFY clause requires window functions",
         "QUALIFY needs a window function in the query",
-        "use WHERE for single rows",
+        "use WHERE to filter individual rows",
         Expression,
     ),
     // Order and number of rows.
@@ -153,7 +153,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "For SELECT DISTINCT, ORDER BY expressions {} must appear",
-        "ORDER BY of SELECT DISTINCT takes what is selected, not {0c}",
+        "with SELECT DISTINCT, the ORDER BY expression {0c} must be in the select list",
         "",
         Expression,
     ),
@@ -162,7 +162,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "xpected {} to be an integer or null, but got {}",
-        "{0r} takes a whole number, not {1}",
+        "{0r} takes an integer, not {1}",
         "",
         Clause,
     ),
@@ -170,7 +170,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "annot create filter with non-boolean predicate '{}' returning {}",
-        "a condition is a BOOLEAN, this is {1}",
+        "a predicate must be BOOLEAN, not {1}",
         "",
         Expression,
     ),
@@ -186,7 +186,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "Previous inputs were of type {}, but got incompatible type {} on column {}",
-        "the queries of UNION differ: column {2r} is {1}, before it is {0}",
+        "the queries of UNION differ: column {2r} is {1}, but {0} in the earlier queries",
         CAST,
         Clause,
     ),
@@ -201,7 +201,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Unsupported,
         "orrelated scalar subquery can only be used in",
-        "a correlated subquery is not supported at this place",
+        "a correlated subquery is not supported in this position",
         IN_FROM,
         Clause,
     ),
@@ -215,15 +215,15 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "orrelated scalar subquery must be aggregated to return at most one row",
-        "a correlated subquery that stands for one value must be one aggregate, such as MAX(…)",
+        "a correlated scalar subquery must be a single aggregate, such as MAX(…)",
         "",
         Clause,
     ),
     reworded(
         Ambiguous,
         "require unique expression names but the expression \"{}\"",
-        "there are two columns '{0c}'",
-        "give one of them another name with AS",
+        "duplicate column name '{0c}'",
+        "rename one of them with AS",
         Expression,
     ),
     reworded(Type, "unnest() can only be applied to array", "UNNEST takes an ARRAY", "", Clause),
@@ -300,21 +300,21 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "annot automatically convert {} to {}",
-        "cannot make {1} of {0}",
+        "cannot convert {0} to {1}",
         "write CAST(… AS …)",
         Expression,
     ),
     reworded(
         Unsupported,
         "nsupported ast node in sqltorel",
-        "this expression is not supported at this place",
+        "this expression is not supported in this position",
         "",
         Expression,
     ),
     reworded(
         Unsupported,
         "Unnest should be rewritten",
-        "UNNEST is not supported at this place",
+        "UNNEST is not supported in this position",
         IN_FROM,
         Clause,
     ),
@@ -328,14 +328,14 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "NULLS are not permitted for {}",
-        "{0u} takes no IGNORE NULLS or RESPECT NULLS",
+        "{0u} does not accept IGNORE NULLS or RESPECT NULLS",
         "",
         Expression,
     ),
     reworded(
         Unsupported,
         "unction '{}' does not support named arguments",
-        "{0u} takes no arguments by name",
+        "{0u} does not accept named arguments",
         "",
         Expression,
     ),
@@ -373,7 +373,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "nvalid HexStringLiteral '{}'",
-        "X'{0r}' has other characters than pairs of 0 to 9 and A to F",
+        "X'{0r}' must consist of pairs of hexadecimal digits",
         "",
         Expression,
     ),

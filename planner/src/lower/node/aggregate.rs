@@ -81,7 +81,7 @@ impl Lowering<'_> {
 
     /// Refuses rows taken back, or out of order, where they cannot be.
     fn check_calls(&self, aggregate: &Aggregate, input: &Properties) -> Result<()> {
-        const BY_ARRAY: &str = "take an element of ARRAY_AGG(… ORDER BY …)";
+        const BY_ARRAY: &str = "use an element of ARRAY_AGG(… ORDER BY …)";
         for expr in &aggregate.aggr_expr {
             let call = call_of(expr)?;
             let name = aggregate_name(call.func.name());
@@ -93,7 +93,7 @@ impl Lowering<'_> {
                 _ if input.changes == ChangelogMode::AppendOnly => continue,
                 "count" | "sum" | "avg" | "min" | "max" => continue,
                 "first_value" | "last_value" if call.params.order_by.is_empty() => {
-                    "updated rows have no order: write ORDER BY behind the argument"
+                    "an updating input has no order: add ORDER BY after the argument"
                 }
                 "nth_value" => BY_ARRAY,
                 // Batch computes once what may be computed anew at each flush here.
@@ -226,8 +226,8 @@ impl Lowering<'_> {
             let names: Vec<&str> =
                 keys.iter().map(|key| schema.field(*key).name().as_str()).collect();
             self.warn(format!(
-                "GroupAggregate by {} keeps every key for ever; set 'table.exec.state.ttl' to drop \
-                 those not seen for long",
+                "GroupAggregate by {} keeps every key indefinitely; set \
+                 'table.exec.state.ttl' to expire idle keys",
                 with_sql_types(&names.join(", "))
             ));
         }
@@ -291,7 +291,7 @@ fn take_weights(calls: &mut [AggregateCall]) -> Option<Arc<dyn PhysicalExpr>> {
 fn call_of(expr: &Expr) -> Result<&AggregateFunction> {
     match unaliased(expr) {
         Expr::AggregateFunction(call) => Ok(call),
-        other => internal_err!("{other} is no aggregate"),
+        other => internal_err!("{other} is not an aggregate"),
     }
 }
 
@@ -336,7 +336,7 @@ fn window_spec(
         Some((part, input.node_column(column)?))
     };
     let Some(named) = WindowPart::ALL.into_iter().find_map(find) else {
-        return internal_err!("a window of which no column is left");
+        return internal_err!("all columns of a window were pruned");
     };
     let mut place = |part| match (find(part), group.window.kind.length_ms()) {
         (Some((_, column)), _) => Ok(layout.keep(column, schema)),
@@ -350,7 +350,7 @@ fn window_spec(
             let field = field_of("end of window", &end, schema)?;
             Ok(layout.add(&end, &field))
         }
-        (None, None) => internal_err!("a window of any length of which one end is not known"),
+        (None, None) => internal_err!("a variable-length window lacks its start or end column"),
     };
     Ok(WindowSpec::Attached { start: place(WindowPart::Start)?, end: place(WindowPart::End)? })
 }

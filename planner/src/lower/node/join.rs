@@ -67,7 +67,7 @@ impl Lowering<'_> {
         if !right.properties.bounded {
             return self.unsupported(
                 "FOR SYSTEM_TIME AS OF over an unbounded table",
-                "a lookup join reads its table to the end first",
+                "a lookup join loads its whole table before it starts",
             );
         }
         if right.properties.changes == ChangelogMode::Retract {
@@ -174,7 +174,7 @@ impl Lowering<'_> {
         );
         let (Some(left_window), Some(right_window)) = windows else {
             return self.unsupported(
-                "a window join on one end of the window only",
+                "a window join on only one window bound",
                 "select window_start and window_end of both sides and compare both",
             );
         };
@@ -257,7 +257,11 @@ impl Lowering<'_> {
             |side: &&Derived<'_>| side.properties.upsert_keys.iter().any(Vec::is_empty);
         let is_endless = known.iter().any(|side| !side.properties.bounded);
         if spec.on.is_empty() && is_endless && !known.iter().any(is_one_row) {
-            self.warn("a join without an equality multiplies: each row meets all of the other side, in one task".to_owned());
+            self.warn(
+                "a join without an equality compares each row with every row of the \
+                other side, in a single task"
+                    .to_owned(),
+            );
         }
         let grows = |side: usize| {
             let (own, other) = (&known[side].properties, &known[1 - side].properties);
@@ -283,8 +287,8 @@ impl Lowering<'_> {
             format!("on {}", equal.collect::<Vec<_>>().join(" AND "))
         };
         self.warn(format!(
-            "ChangelogJoin {} keeps every row of {which} for ever; set 'table.exec.state.ttl' to drop \
-             those that came long ago",
+            "ChangelogJoin {} keeps every row of {which} indefinitely; set \
+             'table.exec.state.ttl' to expire old rows",
             with_sql_types(&on)
         ));
         Ok(())

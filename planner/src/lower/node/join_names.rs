@@ -7,11 +7,11 @@ use datafusion::logical_expr::{Join, LogicalPlan};
 pub(in crate::lower) fn join_sql(join: &Join) -> &'static str {
     let of_subquery = is_subquery(&join.right) || is_subquery(&join.left);
     match join.join_type {
-        JoinType::LeftSemi | JoinType::RightSemi if of_subquery => "EXISTS or IN with a query",
+        JoinType::LeftSemi | JoinType::RightSemi if of_subquery => "EXISTS or IN with a subquery",
         JoinType::LeftAnti | JoinType::RightAnti if of_subquery => {
-            "NOT EXISTS or NOT IN with a query"
+            "NOT EXISTS or NOT IN with a subquery"
         }
-        JoinType::LeftMark | JoinType::RightMark => "EXISTS or IN inside of another condition",
+        JoinType::LeftMark | JoinType::RightMark => "EXISTS or IN inside another predicate",
         JoinType::Inner => "a join",
         JoinType::Left => "a LEFT JOIN",
         JoinType::Right => "a RIGHT JOIN",

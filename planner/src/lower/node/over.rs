@@ -72,7 +72,8 @@ impl Lowering<'_> {
         below: &Derived<'_>,
     ) -> Result<Relation> {
         if !below.properties.bounded && !keys.is_empty() && self.settings.state_ttl.is_none() {
-            let warning = "RunningAggregate keeps every key for ever; set 'table.exec.state.ttl' to drop those not seen for long";
+            let warning = "RunningAggregate keeps every key indefinitely; set \
+                'table.exec.state.ttl' to expire idle keys";
             self.warn(warning.to_owned());
         }
         let Ordered { input, keys, order_by } = self.ordered(below, keys, &running.order_by)?;
@@ -99,13 +100,14 @@ impl Lowering<'_> {
 
     pub(in crate::lower) fn warn_of_over(&mut self, keys: &[usize], fields: &[FieldRef]) {
         if keys.is_empty() {
-            let warning = "OverAggregate keeps every row for ever: any may change the others";
+            let warning = "OverAggregate keeps every row indefinitely, because any new row \
+                can change earlier results";
             self.warn(warning.to_owned());
         } else if self.settings.state_ttl.is_none() {
             let names = keys.iter().map(|key| fields[*key].name().as_str()).collect::<Vec<_>>();
             self.warn(format!(
-                "OverAggregate by {} keeps every row for ever; set 'table.exec.state.ttl' to drop keys \
-                 not seen for long",
+                "OverAggregate by {} keeps every row indefinitely; set \
+                 'table.exec.state.ttl' to expire idle keys",
                 with_sql_types(&names.join(", "))
             ));
         }
@@ -135,6 +137,6 @@ impl Lowering<'_> {
 fn call_of(expr: &Expr) -> Result<&WindowFunction> {
     match unaliased(expr) {
         Expr::WindowFunction(call) => Ok(call),
-        other => internal_err!("{other} is no window function"),
+        other => internal_err!("{other} is not a window function"),
     }
 }

@@ -60,7 +60,7 @@ impl Lowering<'_> {
             return Err(fail(unsupported(
                 self.span,
                 format!(
-                    "reading table '{}': connector '{}' only writes",
+                    "table '{}' cannot be read: connector '{}' is write-only",
                     site.table.name, site.table.connector
                 ),
             )));

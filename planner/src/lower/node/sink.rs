@@ -37,10 +37,8 @@ impl Lowering<'_> {
         let (input, derived) = self.root(plan, results, first_rows)?;
         let changelog = derived.properties.changes;
         if first_rows.is_some() && changelog == ChangelogMode::Retract {
-            return self.unsupported(
-                "LIMIT over updated rows that never end",
-                "bound the source's number of rows",
-            );
+            return self
+                .unsupported("LIMIT over an unbounded updating input", "use a bounded source");
         }
         self.check_mode(table, mode, changelog)?;
         let mut nodes = self.laid_out(&input, plan.schema())?;
@@ -116,7 +114,7 @@ impl Lowering<'_> {
     fn sink_mode(&self, table: &TableDefinition, overwrite: bool) -> Result<SinkMode> {
         let Some(mode) = takes(table)? else {
             let message = format!(
-                "table '{}' cannot be written: connector '{}' only reads",
+                "table '{}' cannot be written: connector '{}' is read-only",
                 table.name, table.connector
             );
             return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, self.span, message)));
@@ -143,7 +141,7 @@ impl Lowering<'_> {
             return Ok(());
         }
         let message = format!(
-            "the query updates rows, but table '{}' with connector '{}' takes {}",
+            "the query updates rows, but table '{}' with connector '{}' accepts {}",
             table.name,
             table.connector,
             if mode == SinkMode::Upsert {
@@ -154,7 +152,7 @@ impl Lowering<'_> {
         );
         let help = match mode {
             SinkMode::Upsert => "declare a PRIMARY KEY … NOT ENFORCED",
-            _ => "aggregate per window, or let the table take changes: 'changelog.column' = 'op'",
+            _ => "aggregate per window, or write a changelog with 'changelog.column' = 'op'",
         };
         Err(fail(unsupported(self.span, message).with_help(help)))
     }

@@ -31,8 +31,8 @@ impl Lowering<'_> {
     ) -> Result<Relation> {
         if input.properties.changes != ChangelogMode::AppendOnly {
             return self.unsupported(
-                "LIMIT over updated rows inside a streaming query",
-                "LIMIT takes the first rows where none is taken back",
+                "LIMIT over an updating input inside a streaming query",
+                "LIMIT inside a streaming query requires an append-only input",
             );
         }
         let (SkipType::Literal(offset), FetchType::Literal(count)) =

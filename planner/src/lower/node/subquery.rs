@@ -28,10 +28,10 @@ pub(in crate::lower) fn refuse(plan: &LogicalPlan) -> Result<()> {
 
 fn name(expr: &Expr) -> Option<&'static str> {
     match expr {
-        Expr::Exists(_) => Some("EXISTS in this place"),
-        Expr::InSubquery(_) => Some("IN with a query in this place"),
-        Expr::SetComparison(_) => Some("this condition on ANY or ALL of a query"),
-        Expr::ScalarSubquery(_) => Some("a subquery as a value in this place"),
+        Expr::Exists(_) => Some("EXISTS in this position"),
+        Expr::InSubquery(_) => Some("IN with a subquery in this position"),
+        Expr::SetComparison(_) => Some("this ANY or ALL predicate"),
+        Expr::ScalarSubquery(_) => Some("a scalar subquery in this position"),
         Expr::OuterReferenceColumn(..) => Some("a LATERAL or correlated subquery over streams"),
         _ => None,
     }

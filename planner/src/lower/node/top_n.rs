@@ -87,12 +87,13 @@ impl Lowering<'_> {
         let what = if is_short { "the first rows of every key" } else { "every row" };
         if names.is_empty() {
             self.warn(
-                "TopN keeps every row for ever: any may be one of the first later".to_owned(),
+                "TopN keeps every row indefinitely, because any row can enter the top N later"
+                    .to_owned(),
             );
             return Ok(());
         }
         self.warn(format!(
-            "TopN{} keeps {what} for ever; set 'table.exec.state.ttl' to drop keys not seen for long",
+            "TopN{} keeps {what} indefinitely; set 'table.exec.state.ttl' to expire idle keys",
             with_sql_types(&by)
         ));
         Ok(())

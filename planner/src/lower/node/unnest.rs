@@ -23,7 +23,7 @@ impl Lowering<'_> {
             return self.unsupported("UNNEST of a row", "select its fields");
         }
         if unnest.list_type_columns.iter().any(|(_, array)| array.depth > 1) {
-            return self.unsupported("UNNEST of UNNEST", "write each as a join of its own");
+            return self.unsupported("UNNEST of UNNEST", "write each UNNEST as a separate join");
         }
         let mut input = self.lower(below)?.assign_windows(&mut self.flow)?;
         // An array that is selected beside its elements needs a column of its own.

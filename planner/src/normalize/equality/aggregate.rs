@@ -121,7 +121,7 @@ impl Equality {
             if is_nested && params.distinct {
                 let message =
                     "DISTINCT with ORDER BY of rows or arrays in an aggregate is not supported";
-                let help = "write SELECT DISTINCT in a subquery";
+                let help = "use SELECT DISTINCT in a subquery";
                 return Err(fail(unsupported(Span::empty(), message).with_help(help)));
             }
             sorted |= is_nested;

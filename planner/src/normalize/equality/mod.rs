@@ -273,9 +273,9 @@ fn refuse_holding(expr: &Expr, schema: &DFSchema) -> Result<()> {
     if !expr.get_type(schema).is_ok_and(|data_type| holds_interval(&data_type)) {
         return Ok(());
     }
-    let message = "comparing rows or arrays that hold an INTERVAL is not supported";
+    let message = "comparing rows or arrays that contain an INTERVAL is not supported";
     let error = unsupported(Span::empty(), message);
-    Err(fail(error.with_help("compare the INTERVAL by itself")))
+    Err(fail(error.with_help("compare the INTERVAL separately")))
 }
 
 fn holds_interval(data_type: &DataType) -> bool {

@@ -37,8 +37,8 @@ fn a_definition_that_means_nothing_any_more_is_kept_as_text() {
         &mut session,
         "SELECT g(1) FROM u",
         &[
-            "unknown_function 1:8: there is no function 'g' (its definition could not be read back: there is no function 'f')",
-            "unknown_table 1:18: there is no table or view 'u' (its definition could not be read back: there is no type 'INTT')",
+            "unknown_function 1:8: there is no function 'g' (its stored definition could not be loaded: there is no function 'f')",
+            "unknown_table 1:18: there is no table or view 'u' (its stored definition could not be loaded: there is no type 'INTT')",
         ],
     );
     plan(&mut session, "DROP FUNCTION g; CREATE TABLE u WITH ('connector' = 'print') LIKE t")

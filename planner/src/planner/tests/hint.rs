@@ -76,7 +76,7 @@ fn other_hints_are_refused_by_name() {
     for (sql, expected) in [
         (
             "SELECT /*+ BROADCAST(n) */ n FROM numbers",
-            "unsupported 1:12: the hint BROADCAST is not supported (OPTIONS is, after a table's name, and STATE_TTL after SELECT)",
+            "unsupported 1:12: the hint BROADCAST is not supported (the supported hints are OPTIONS after a table name and STATE_TTL after SELECT)",
         ),
         (
             "SELECT n FROM numbers /*+ OPTION('a' = 'b') */",
@@ -88,7 +88,7 @@ fn other_hints_are_refused_by_name() {
         ),
         (
             "SELECT n\nFROM numbers /*+\n  OPTIONS('path' = 'a/*/b') */",
-            "parse 2:14: this hint ends in the midst of a text (a comment ends at the first */, in a text too)",
+            "parse 2:14: this hint ends inside a string literal (a comment ends at the first */, even inside a string)",
         ),
         (
             "SELECT n FROM numbers /*+ OPTIONS('a' = 1) */",
@@ -130,8 +130,7 @@ fn a_hint_elsewhere_is_refused_where_it_stands() {
         (format!("SET 'pipeline.name' = 'x' {hint}"), 27),
     ] {
         let expected = format!(
-            "invalid_statement 1:{column}: this hint does not stand right after the name of a \
-             table that is read or written (write FROM t /*+ OPTIONS('key' = 'value') */ AS x)"
+            "invalid_statement 1:{column}: an OPTIONS hint must directly follow the name of a table that is read or written (write FROM t /*+ OPTIONS('key' = 'value') */ AS x)"
         );
         check_errors(&mut session(), &sql, &[&expected]);
     }
@@ -150,15 +149,15 @@ fn options_of_hints_are_checked_as_those_of_tables() {
         ),
         (
             "SELECT n FROM out /*+ OPTIONS('connector' = 'print') */",
-            "invalid_option 1:31: a hint cannot change a table's connector (CREATE TABLE … LIKE makes another table)",
+            "invalid_option 1:31: a hint cannot change a table's connector (use CREATE TABLE … LIKE to define a table with other options)",
         ),
         (
             "SELECT n FROM out /*+ OPTIONS('path' = 's3://x') */",
-            "invalid_option 1:40: path 's3://x': scheme 's3' is none of file, sdfs",
+            "invalid_option 1:40: path 's3://x': unsupported scheme 's3'; the supported schemes are file, sdfs",
         ),
         (
             "WITH w AS (SELECT 1 AS n) SELECT n FROM w /*+ OPTIONS('number-of-rows' = '1') */",
-            "invalid_statement 1:55: 'w' is a WITH query, and a hint gives options to a table (write it behind a table's name inside of that)",
+            "invalid_statement 1:55: 'w' is a WITH query, but an OPTIONS hint applies only to a table (put the hint after a table name inside its query)",
         ),
     ] {
         check_errors(&mut session(), sql, &[expected]);

@@ -118,12 +118,12 @@ fn taken_names_are_refused_unless_asked_for() {
     check_errors(
         &mut session,
         "CREATE TABLE flights (a INT) WITH ('connector' = 'print')",
-        &["exists 1:14: table 'flights' exists already"],
+        &["exists 1:14: table 'flights' already exists"],
     );
     check_errors(
         &mut session,
         "CREATE OR REPLACE VIEW flights AS SELECT 1",
-        &["exists 1:24: table 'flights' exists already"],
+        &["exists 1:24: table 'flights' already exists"],
     );
     plan(&mut session, "CREATE TABLE IF NOT EXISTS flights (a INT) WITH ('connector' = 'print')")
         .expect("does nothing");
@@ -159,7 +159,7 @@ fn columns_are_checked_when_a_table_is_made() {
     let mut check = |columns: &str, expected: &[&str]| {
         check_errors(&mut session, &format!("CREATE TABLE t ({columns}) {with}"), expected);
     };
-    check("a INT, a INT", &["invalid_statement 1:24: there are two columns 'a'"]);
+    check("a INT, a INT", &["invalid_statement 1:24: duplicate column name 'a'"]);
     check(
         "aa INT, b AS a + 1, c AS ab",
         &[
@@ -169,11 +169,11 @@ fn columns_are_checked_when_a_table_is_made() {
     );
     check(
         "a INT, WATERMARK FOR a AS a",
-        &["type 1:38: column 'a' is INT, event time is a TIMESTAMP"],
+        &["type 1:38: column 'a' is INT, but event time must be a TIMESTAMP"],
     );
     check(
         "a TIMESTAMP(3), WATERMARK FOR a AS 1",
-        &["type 1:52: a watermark is a TIMESTAMP, this is INT"],
+        &["type 1:52: a watermark must be a TIMESTAMP, not INT"],
     );
     check(
         "a INT, PRIMARY KEY (b) NOT ENFORCED",
@@ -182,7 +182,7 @@ fn columns_are_checked_when_a_table_is_made() {
     check(
         "a INT, s AS SUM(a)",
         &[
-            "invalid_statement 1:29: 'SUM(a)' is not an expression of one row (aggregates, OVER and subqueries cannot stand here)",
+            "invalid_statement 1:29: 'SUM(a)' is not a scalar expression (aggregates, OVER and subqueries are not allowed here)",
         ],
     );
 }
@@ -267,7 +267,7 @@ fn a_statement_set_does_not_read_what_it_writes() {
         &mut session,
         "BEGIN STATEMENT SET; INSERT INTO a SELECT 1; INSERT INTO b SELECT x FROM a; END;",
         &[
-            "invalid_statement 1:58: this reads 'a', which another INSERT of the statement set writes",
+            "invalid_statement 1:58: this INSERT reads 'a', which another INSERT of the statement set writes",
         ],
     );
 }
@@ -431,8 +431,7 @@ fn partitions_are_committed_by_a_watermark_that_comes() {
         &mut session,
         "INSERT INTO days\nSELECT n, DATE_FORMAT(at, 'yyyy-MM-dd') FROM untimed",
         &[
-            "invalid_statement 1:13: partitions of table 'days' are committed by the watermark, and \
-             there is none (declare WATERMARK FOR in CREATE TABLE of what is read)",
+            "invalid_statement 1:13: partitions of table 'days' are committed by the watermark, but the query has no watermark (declare WATERMARK FOR on the source table)",
         ],
     );
 }
@@ -450,7 +449,9 @@ fn an_insert_goes_on_beside_one_that_never_ends() {
         &mut session,
         "INSERT INTO a SELECT n FROM endless; SET 'parallelism.default' = '2';
 INSERT INTO b SELECT n FROM doubled",
-        &["invalid_statement 2:13: this is never reached: the INSERT INTO a before it never ends"],
+        &[
+            "invalid_statement 2:13: this statement is never reached: the preceding INSERT INTO a is unbounded",
+        ],
     );
 }
 
@@ -533,7 +534,7 @@ INSERT INTO b SELECT n FROM again; END;",
         &mut session,
         &text,
         &[
-            "invalid_statement 3:13: this reads 'again', which another INSERT of the statement set writes",
+            "invalid_statement 3:13: this INSERT reads 'again', which another INSERT of the statement set writes",
         ],
     );
 }
@@ -545,12 +546,16 @@ fn what_waits_for_an_endless_insert_is_refused() {
     check_errors(
         &mut session,
         "INSERT INTO a SELECT n FROM endless;\nSELECT * FROM b",
-        &["invalid_statement 2:1: this is never reached: the INSERT INTO a before it never ends"],
+        &[
+            "invalid_statement 2:1: this statement is never reached: the preceding INSERT INTO a is unbounded",
+        ],
     );
     check_errors(
         &mut session,
         "INSERT INTO a SELECT n FROM endless;\nINSERT INTO b SELECT n FROM a",
-        &["invalid_statement 2:13: this is never reached: the INSERT INTO a before it never ends"],
+        &[
+            "invalid_statement 2:13: this statement is never reached: the preceding INSERT INTO a is unbounded",
+        ],
     );
 }
 
@@ -572,7 +577,7 @@ fn views_are_described_and_checked_where_they_are_made() {
     check_errors(
         &mut session,
         "CREATE VIEW v (x) AS SELECT airport, delay FROM flights",
-        &["invalid_statement 1:13: view 'v' names 1 columns, its query has 2"],
+        &["invalid_statement 1:13: view 'v' names 1 columns, but its query has 2"],
     );
     check_errors(
         &mut session,

@@ -128,12 +128,12 @@ fn of_distance(expr: &mut Expr, units: WindowFrameUnits) -> Result<Distance, Sql
                 return Err(unknown(expr, units));
             };
             let (whole, rest) = plain(digits)
-                .ok_or_else(|| refuse(format!("a frame cannot reach as far as {digits}")))?;
+                .ok_or_else(|| refuse(format!("frame offset {digits} is out of range")))?;
             if units != WindowFrameUnits::Range
                 && (!rest.is_empty() || digits.parse::<u64>().is_err())
             {
                 return Err(refuse(format!(
-                    "a frame of {units} counts in whole numbers, not {digits}"
+                    "the offset of a {units} frame must be an integer, not {digits}"
                 )));
             }
             let text = if rest.is_empty() { whole.clone() } else { format!("{whole}.{rest}") };
@@ -142,7 +142,7 @@ fn of_distance(expr: &mut Expr, units: WindowFrameUnits) -> Result<Distance, Sql
         }
         Expr::Interval(length) if units == WindowFrameUnits::Range => {
             let Some(parts) = interval::length_of(length) else {
-                return Err(refuse(format!("{length} is not a length of time")));
+                return Err(refuse(format!("{length} is not a valid interval")));
             };
             if parts.months < 0 || parts.days < 0 || parts.nanoseconds < 0 {
                 return Err(negative(expr));
@@ -160,7 +160,7 @@ fn of_distance(expr: &mut Expr, units: WindowFrameUnits) -> Result<Distance, Sql
 }
 
 fn negative(expr: &Expr) -> SqlError {
-    let message = format!("a frame's bound cannot be negative: {expr}");
+    let message = format!("a frame offset cannot be negative: {expr}");
     let error = SqlError::at(SqlErrorCode::Type, expr.span(), message);
     error.with_help("PRECEDING is before the row and FOLLOWING after it")
 }
@@ -168,9 +168,9 @@ fn negative(expr: &Expr) -> SqlError {
 fn unknown(expr: &Expr, units: WindowFrameUnits) -> SqlError {
     let takes = match units {
         WindowFrameUnits::Range => "a number or an INTERVAL",
-        WindowFrameUnits::Rows | WindowFrameUnits::Groups => "a whole number",
+        WindowFrameUnits::Rows | WindowFrameUnits::Groups => "an integer",
     };
-    let message = format!("{expr} as the bound of a frame of {units} is not supported");
+    let message = format!("{expr} as the offset of a {units} frame is not supported");
     unsupported(expr.span(), message).with_help(format!("write {takes}"))
 }
 

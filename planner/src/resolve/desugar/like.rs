@@ -17,7 +17,7 @@ pub(in crate::resolve) fn rewrite_escape(expr: &mut Expr) -> Result<(), SqlError
     };
     let Some(escape) = escape_char.take() else { return Ok(()) };
     let wrong = |found: String| {
-        let message = format!("ESCAPE takes a text of one character, not {found}");
+        let message = format!("ESCAPE takes a string of one character, not {found}");
         SqlError::at(SqlErrorCode::Type, escape.span, message)
     };
     let Value::SingleQuotedString(text) = &escape.value else {

@@ -25,8 +25,9 @@ pub(in crate::resolve) fn is_in(
     functions: &Registry,
 ) -> Result<Expr, SqlError> {
     if let Some(value) = values.iter().find(|it| visit(*it, &mut Immovable(functions)).is_break()) {
-        let message = format!("IN (SELECT …) of several columns is not supported of {value}");
-        return Err(unsupported(value.span(), message).with_help("select it as a column first"));
+        let message = format!("{value} is not supported in a multi-column IN (SELECT …)");
+        return Err(unsupported(value.span(), message)
+            .with_help("compute it as a column of a subquery first"));
     }
     // The values are moved into the subquery, where its columns would hide theirs.
     let written = list(values, " ", |index| values[index].to_string());
@@ -36,7 +37,8 @@ pub(in crate::resolve) fn is_in(
     let any = format!(r#"SELECT 1 FROM (VALUES (0)) AS "rows of IN" ({names}) WHERE ({equal})"#);
     let not = if negated { "NOT" } else { "" };
     let text = format!(
-        "{not} CASE WHEN EXISTS ({any}) THEN TRUE WHEN EXISTS ({any} IS NULL) THEN NULL ELSE FALSE END"
+        "{not} CASE WHEN EXISTS ({any}) THEN TRUE WHEN EXISTS ({any} IS NULL) THEN NULL \
+         ELSE FALSE END"
     );
     Ok(snippet::expression(&text, values, Some(rows)))
 }

@@ -70,7 +70,8 @@ fn condition(
 
 /// Refuses such a join where its columns cannot be written out.
 pub(in crate::resolve) fn unsupported_using(span: Span) -> SqlError {
-    let message = "a RIGHT or FULL JOIN by names needs named tables that have each key once";
-    let help = "name them with AS, or write ON a.k = b.k, and COALESCE(a.k, b.k)";
+    let message = "a RIGHT or FULL JOIN with USING or NATURAL requires named tables that \
+        have each key column exactly once";
+    let help = "add aliases, or use ON a.k = b.k and select COALESCE(a.k, b.k)";
     SqlError::at(SqlErrorCode::Unsupported, span, message).with_help(help)
 }

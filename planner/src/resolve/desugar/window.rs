@@ -74,15 +74,13 @@ fn merge(name: &Ident, base: &WindowSpec, spec: &mut WindowSpec) -> Result<(), S
         Err(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message))
     };
     if !spec.partition_by.is_empty() {
-        return refuse("says what is partitioned by; PARTITION BY cannot be given again");
+        return refuse("defines the partitioning; PARTITION BY cannot be overridden");
     }
     if !spec.order_by.is_empty() && !base.order_by.is_empty() {
-        return refuse("has an ORDER BY already");
+        return refuse("already has an ORDER BY");
     }
     if base.window_frame.is_some() {
-        return refuse(
-            "has a frame, and nothing can be built on it; write OVER without parentheses",
-        );
+        return refuse("has a frame and cannot be extended; write OVER without parentheses");
     }
     spec.partition_by.clone_from(&base.partition_by);
     if spec.order_by.is_empty() {

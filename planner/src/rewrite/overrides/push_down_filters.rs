@@ -192,7 +192,7 @@ fn with_condition(plan: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
             filter.input = Arc::new(with_condition(input, condition)?);
             Ok(LogicalPlan::Filter(filter))
         }
-        _ => internal_err!("a join has become something else by its own conditions"),
+        _ => internal_err!("filter pushdown replaced a join with another node"),
     }
 }
 

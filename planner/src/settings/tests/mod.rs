@@ -1,3 +1,7 @@
+//! Validation, defaults and aliases of settings.
+
+mod reference;
+
 use super::*;
 
 #[test]
@@ -65,8 +69,7 @@ fn a_setting_is_known_by_flinks_other_name() {
     assert_eq!(set, Ok(SetOutcome::Holds("parallelism.default set to 3".to_owned())));
     assert_eq!(settings.parallelism(), Some(3));
     let set = settings.set("table.exec.resource.default-parallelism", "-1");
-    let told =
-        "table.exec.resource.default-parallelism makes no difference: parallelism.default holds";
+    let told = "table.exec.resource.default-parallelism has no effect: parallelism.default applies";
     assert_eq!(set, Ok(SetOutcome::MakesNoDifference(told.to_owned())));
     settings.reset("table.exec.resource.default-parallelism").unwrap();
     assert_eq!(settings, Settings::default());
@@ -78,7 +81,7 @@ fn an_unknown_key_is_refused_with_a_suggestion() {
     assert_eq!(error.message, "there is no setting 'execution.checkpoint.interval'");
     assert_eq!(error.help.as_deref(), Some("did you mean 'execution.checkpointing.interval'?"));
     let error = Settings::default().set("zzz", "1").unwrap_err();
-    assert_eq!(error.help.as_deref(), Some("SET; lists the settings"));
+    assert_eq!(error.help.as_deref(), Some("SHOW SETTINGS lists all settings"));
 }
 
 #[test]
@@ -86,7 +89,7 @@ fn a_bad_value_is_refused_with_what_is_expected() {
     let error = Settings::default().set("parallelism.default", "0").unwrap_err();
     assert_eq!(
         error.message,
-        "setting 'parallelism.default' takes a number from 1 to 256, not '0'"
+        "setting 'parallelism.default' takes an integer from 1 to 256, not '0'"
     );
     let error = Settings::default().set("table.local-time-zone", "CET").unwrap_err();
     assert_eq!(error.message, "setting 'table.local-time-zone' takes UTC, not 'CET'");
