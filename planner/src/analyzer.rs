@@ -1,7 +1,13 @@
-//! The types of a bound plan: each value gets the type that it needs where it stands.
+//! The analyzer, which gives a bound plan Flink's types and SQL's semantics.
 //!
-//! Rules of ours, DataFusion's analyser and again rules of ours, each once per query: first what
-//! DataFusion would coerce in another way than Flink, then what it leaves as it should not be.
+//! This module only fixes the order of the rules, which live in [`crate::coerce`],
+//! [`crate::normalize`], [`crate::subquery`] and [`crate::check`]. Each phase runs once per query:
+//!
+//! 1. [`prepare`] handles the cases in which DataFusion's coercion would differ from Flink's, and
+//!    rewrites subqueries.
+//! 2. [`coerce`] runs DataFusion's analyzer, and then corrects its result.
+//! 3. [`check_constants`] evaluates the constants, so that their errors appear before anything
+//!    runs.
 
 use std::sync::Arc;
 
@@ -31,10 +37,10 @@ use crate::subquery::{extract, lateral, predicates, scalar};
 use crate::visit::Rewrite;
 use crate::walk::{has_expression, walk, with_outer_types};
 
-/// Prepares a bound plan for coercion, and checks what it would pass over.
+/// Applies the rules that must precede DataFusion's coercion, and checks what it would overlook.
 ///
 /// # Errors
-/// Types that do not fit.
+/// If types are incompatible.
 pub(crate) fn prepare(
     plan: LogicalPlan,
     engine: Engine,
@@ -98,10 +104,10 @@ fn with_typed_steps(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(plan.rewrite_up(|node| node.map_expressions(|expr| expr.rewrite_up(typed)))?.data)
 }
 
-/// Coerces the types of a plan that is prepared; its arithmetic fails where results do not fit them.
+/// Coerces the types of a prepared plan, and adds overflow checks to its arithmetic.
 ///
 /// # Errors
-/// Types that do not fit.
+/// If types are incompatible.
 pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<LogicalPlan> {
     let plan = Analyzer::new().execute_and_check(plan, &options(), |_, _| {})?;
     let plan = sizes::limit_sizes(plan)?;
@@ -132,10 +138,10 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
     arithmetic::check_overflow(plan, context.functions, context.session.settings.overflow())
 }
 
-/// Does all of it to a plan as it is bound.
+/// Runs all phases on a bound plan.
 ///
 /// # Errors
-/// Types that do not fit, constants that cannot be computed.
+/// If types are incompatible, or a constant cannot be evaluated.
 pub(crate) fn analyze(
     plan: LogicalPlan,
     engine: Engine,
@@ -146,11 +152,11 @@ pub(crate) fn analyze(
     Ok(plan)
 }
 
-/// Does all of it to an expression over the columns of a schema, and returns with it the column
-/// that a query of it has.
+/// Prepares and coerces an expression over a schema. Also returns the field that selecting it
+/// gives.
 ///
 /// # Errors
-/// Types that do not fit.
+/// If types are incompatible.
 pub(crate) fn analyze_expression(
     expr: Expr,
     schema: DFSchema,

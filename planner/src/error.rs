@@ -1,40 +1,40 @@
-//! Complaints about SQL, each at its place in the text.
+//! SQL errors, each with a code, a position in the script and an optional hint.
 
 use std::fmt;
 
 use datafusion::error::DataFusionError;
 use sqlparser::tokenizer::{Location, Span};
 
-/// What kind of complaint a [`SqlError`] is.
+/// The category of a [`SqlError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum SqlErrorCode {
-    /// The text is not SQL of this dialect.
+    /// A syntax error.
     Parse,
-    /// A `${NAME}` that was given no value.
+    /// A `${NAME}` variable has no value.
     UnknownVariable,
-    /// No table or view of this name.
+    /// A table or view does not exist.
     UnknownTable,
-    /// No column or field of this name.
+    /// A column or field does not exist.
     UnknownColumn,
-    /// No function of this name.
+    /// A function does not exist.
     UnknownFunction,
-    /// A name that could mean several things.
+    /// A name is ambiguous or duplicated.
     Ambiguous,
-    /// Types that do not fit, or a wrong number of arguments.
+    /// Types are incompatible, or a call has the wrong number of arguments.
     Type,
-    /// SQL that is understood but not supported; the message names it.
+    /// The SQL is valid, but uses an unsupported feature. The message names the feature.
     Unsupported,
-    /// A WITH option that the connector refuses.
+    /// A table option is unknown, missing or invalid.
     InvalidOption,
-    /// A setting that does not exist or has no such value.
+    /// A setting is unknown, or its value is invalid.
     InvalidSetting,
-    /// A statement that cannot stand as it is: a wrong number of columns, a watermark on no
-    /// timestamp, a step that would wait for ever.
+    /// The statement is invalid for another reason. For example, it has the wrong number of
+    /// columns, or it would wait for an unbounded INSERT.
     InvalidStatement,
-    /// Something of this name exists already.
+    /// An object with this name already exists.
     Exists,
-    /// A defect of the planner.
+    /// A bug in the planner.
     Internal,
     /// Planning was cancelled.
     Cancelled,
@@ -69,25 +69,25 @@ impl fmt::Display for SqlErrorCode {
     }
 }
 
-/// One complaint about a script.
+/// One error in a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SqlError {
-    /// The kind of complaint.
+    /// The error's category.
     pub code: SqlErrorCode,
-    /// What is wrong: lower case, no full stop.
+    /// The message, in lower case and without a full stop.
     pub message: String,
-    /// 1-based line in the script; 0 where the place is not known.
+    /// The 1-based line in the script, or 0 if the position is unknown.
     pub line: usize,
-    /// 1-based column in characters; 0 where the place is not known.
+    /// The 1-based column in characters, or 0 if the position is unknown.
     pub column: usize,
-    /// How many characters of the line are concerned, at least 1.
+    /// The number of characters to highlight, at least 1.
     pub length: usize,
-    /// What may help, such as a name that was probably meant.
+    /// A hint, such as the name that was probably meant.
     pub help: Option<String>,
 }
 
 impl SqlError {
-    /// Makes a complaint about a span of the script. An empty span means an unknown place.
+    /// Creates an error at a span of the script. An empty span means that the position is unknown.
     pub fn at(code: SqlErrorCode, span: Span, message: impl Into<String>) -> Self {
         let (line, column) = (span.start.line as usize, span.start.column as usize);
         let length = if span.end.line == span.start.line {
@@ -98,7 +98,7 @@ impl SqlError {
         Self { code, message: message.into(), line, column, length: length.max(1), help: None }
     }
 
-    /// Makes a complaint about one place of the script.
+    /// Creates an error at one position of the script.
     pub fn at_location(code: SqlErrorCode, location: Location, message: impl Into<String>) -> Self {
         Self::at(code, Span::new(location, location), message)
     }
@@ -110,7 +110,7 @@ impl SqlError {
         self
     }
 
-    /// Adds a "did you mean", where there is something to suggest.
+    /// Sets a "did you mean" hint if there is a suggestion.
     #[must_use]
     pub fn with_suggestion(mut self, suggestion: Option<&str>) -> Self {
         if let Some(name) = suggestion {
@@ -119,14 +119,14 @@ impl SqlError {
         self
     }
 
-    /// Adds a hint that is better than those before, where there is one.
+    /// Replaces the hint if `help` is `Some`.
     #[must_use]
     pub(crate) fn with_better_help(mut self, help: Option<String>) -> Self {
         self.help = help.or(self.help);
         self
     }
 
-    /// Gives a complaint without a place this one.
+    /// Sets the position to `span`, unless the error already has one.
     #[must_use]
     pub fn or_at(mut self, span: Span) -> Self {
         if self.line == 0 {
@@ -152,22 +152,22 @@ impl fmt::Display for SqlError {
 
 impl std::error::Error for SqlError {}
 
-/// All complaints about a script, in the order of its text. Nothing of it has been started and
-/// the session is as it was before.
+/// The errors in a script, in source order. No statement of the script has started, and the session
+/// is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SqlErrors(pub Vec<SqlError>);
 
 impl SqlErrors {
-    /// Succeeds where there is nothing to complain about.
+    /// Succeeds if `errors` is empty.
     ///
     /// # Errors
-    /// The complaints.
+    /// The given errors, if there are any.
     pub fn check(errors: Vec<SqlError>) -> Result<(), Self> {
         if errors.is_empty() { Ok(()) } else { Err(Self(errors)) }
     }
 
-    /// Says that the complaints are about the text of a view, which is not the one that is read
-    /// now: they have no place in it.
+    /// Attributes the errors to a view. Their positions are cleared, because they refer to the
+    /// view's text and not to the script.
     pub(crate) fn of_view(mut self, view: &str) -> Self {
         for error in &mut self.0 {
             error.line = 0;
@@ -197,7 +197,7 @@ impl fmt::Display for SqlErrors {
 
 impl std::error::Error for SqlErrors {}
 
-/// What is wrong with the text of a view, on its way through DataFusion's planner.
+/// An error in the query of a view, wrapped to pass through DataFusion's planner.
 #[derive(Debug, thiserror::Error)]
 #[error("view '{view}'")]
 pub(crate) struct ViewError {
@@ -206,35 +206,35 @@ pub(crate) struct ViewError {
     pub(crate) cause: DataFusionError,
 }
 
-/// Sends a complaint through DataFusion's planner.
+/// Wraps one of our errors so that it can pass through DataFusion's planner.
 pub(crate) fn fail(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
-/// Refuses an expression that would have a call of RANDOM or UUID twice, with two values.
+/// Returns the error for an expression that would evaluate one RANDOM or UUID call twice.
 pub(crate) fn nondeterministic_twice(span: Span) -> SqlError {
     unsupported(span, "RANDOM or UUID is not supported in an expression that evaluates it twice")
         .with_help("compute it as a column of a subquery first")
 }
 
-/// Makes a complaint about SQL that is understood but not supported.
+/// Creates an [`Unsupported`](SqlErrorCode::Unsupported) error.
 pub(crate) fn unsupported(span: Span, message: impl Into<String>) -> SqlError {
     SqlError::at(SqlErrorCode::Unsupported, span, message)
 }
 
-/// Returns a place as the parser has it.
+/// Converts DataFusion's span to sqlparser's.
 pub(crate) fn span_from(span: &datafusion::common::Span) -> Span {
     let start = Location::new(span.start.line, span.start.column);
     Span::new(start, Location::new(span.end.line, span.end.column))
 }
 
-/// Returns a number of things, such as `1 column` or `2 columns`.
+/// Formats a count with its noun, such as `1 column` or `2 columns`.
 pub(crate) fn counted(count: usize, thing: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{count} {thing}{plural}")
 }
 
-/// Returns the candidate that was probably meant by `name`, if one is near.
+/// Returns the candidate that is most similar to `name`, if any is close enough.
 pub(crate) fn suggest<'a>(
     name: &str,
     candidates: impl IntoIterator<Item = &'a str>,

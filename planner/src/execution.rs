@@ -1,10 +1,10 @@
 //! The two engines that can run a plan.
 
-/// What will run a plan.
+/// The engine that will run a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Engine {
-    /// DataFusion, once all rows are there.
+    /// DataFusion's batch engine, for bounded input.
     Batch,
-    /// A job.
+    /// A streaming job.
     Streaming,
 }

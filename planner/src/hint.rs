@@ -1,19 +1,21 @@
-//! `/*+ OPTIONS('key' = 'value') */` after a table's name: options for one use of the table.
+//! The representation of hints in sqlparser's syntax tree.
 //!
-//! Of a table in FROM, sqlparser's tree has a place for hints. A table that is a windowing
-//! function's argument stands in a tuple with its hints, `TABLE (t, 'key' = 'value')`, which nobody
-//! can write.
+//! `/*+ OPTIONS('key' = 'value') */` after a table name overrides options for one use of the table.
+//! A table in FROM has a field for hints. A table that is the argument of a windowing function has
+//! none, so it is stored in a tuple with its hints, `TABLE (t, 'key' = 'value')`, which users
+//! cannot write.
 //!
-//! `SELECT /*+ STATE_TTL('t' = '1 d') */` becomes one hint of the SELECT for each of its [inputs]: its time, or no text.
+//! `SELECT /*+ STATE_TTL('t' = '1 d') */` becomes one optimizer hint for each of the SELECT's
+//! [inputs]. The hint holds the input's TTL, or is empty.
 
 use sqlparser::ast::{BinaryOperator, Expr, Ident, Select, TableFactor, Value};
 
 use crate::statement::TableOption;
 
-/// What stands before a table that is an argument.
+/// The keyword before a table argument.
 pub(crate) const TABLE: &str = "TABLE";
 
-/// Writes options as hints in a query's tree.
+/// Encodes options as hint expressions.
 pub(crate) fn of_options(options: Vec<TableOption>) -> Vec<Expr> {
     let text = |text, span| Box::new(Expr::Value(Value::SingleQuotedString(text).with_span(span)));
     let hint = |option: TableOption| Expr::BinaryOp {
@@ -24,7 +26,7 @@ pub(crate) fn of_options(options: Vec<TableOption>) -> Vec<Expr> {
     options.into_iter().map(hint).collect()
 }
 
-/// Reads options of hints in a query's tree.
+/// Decodes options from hint expressions.
 pub(crate) fn options(hints: &[Expr]) -> Vec<TableOption> {
     hints.iter().filter_map(option).collect()
 }
@@ -39,7 +41,7 @@ fn option(hint: &Expr) -> Option<TableOption> {
     Some(TableOption { key, value, key_span, value_span })
 }
 
-/// Writes a table that is an argument.
+/// Encodes a table argument with its hints.
 pub(crate) fn argument(table: Expr, hints: Vec<Expr>) -> Expr {
     if hints.is_empty() {
         return table;
@@ -48,7 +50,7 @@ pub(crate) fn argument(table: Expr, hints: Vec<Expr>) -> Expr {
     Expr::Prefixed { prefix: Ident::new(TABLE), value: Box::new(Expr::Tuple(parts)) }
 }
 
-/// Returns a table that is an argument, behind the word TABLE, and its hints.
+/// Splits the expression after TABLE into the table and its hints.
 pub(crate) fn parts(argument: &Expr) -> (&Expr, &[Expr]) {
     match argument {
         Expr::Tuple(parts) => parts.split_first().unwrap_or((argument, &[])),
@@ -56,7 +58,7 @@ pub(crate) fn parts(argument: &Expr) -> (&Expr, &[Expr]) {
     }
 }
 
-/// Returns the same, to be changed.
+/// Like [`parts`], but mutable.
 pub(crate) fn parts_mut(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])> {
     match argument {
         Expr::Tuple(parts) => parts.split_first_mut(),
@@ -64,7 +66,7 @@ pub(crate) fn parts_mut(argument: &mut Expr) -> Option<(&mut Expr, &mut [Expr])>
     }
 }
 
-/// Returns what a SELECT reads, as it is written in FROM.
+/// Returns the relations in a SELECT's FROM clause, in source order.
 pub(crate) fn inputs(select: &mut Select) -> impl Iterator<Item = &mut TableFactor> {
     select.from.iter_mut().flat_map(|from| {
         std::iter::once(&mut from.relation)

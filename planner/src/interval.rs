@@ -1,14 +1,14 @@
-//! Lengths of intervals.
+//! Conversion of intervals and durations to milliseconds.
 
 use datafusion::common::ScalarValue;
 
-/// Returns an interval's length where it has a fixed one in whole milliseconds.
+/// Returns the length of an interval, if it is a fixed and exact number of milliseconds.
 pub(crate) fn interval_ms(value: &ScalarValue) -> Option<i64> {
     floor_ms(value).filter(|(_, is_whole)| *is_whole).map(|(ms, _)| ms)
 }
 
-/// Returns an interval's length in milliseconds, rounded down, where it has a fixed one, and whether
-/// that is all of it.
+/// Returns the length of a fixed-length interval in milliseconds, rounded down, and whether it is
+/// exact.
 pub(crate) fn floor_ms(value: &ScalarValue) -> Option<(i64, bool)> {
     let floor = |number: i64, of_ms: i64| (number.div_euclid(of_ms), number % of_ms == 0);
     match value {

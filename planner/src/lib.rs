@@ -1,11 +1,37 @@
-//! Rainstorm's planner: from streaming SQL to job graphs.
+//! Rainstorm's planner, which turns streaming SQL into job graphs.
 //!
-//! Text is parsed in a dialect that covers Flink SQL's surface, names are resolved and types
-//! checked through DataFusion, the logical plan is rewritten by those of DataFusion's rules that
-//! hold for streams, its changelogs and watermarks are analysed, and what remains is lowered to a
-//! [`rainstorm_engine::graph::JobGraph`].
+//! The planner runs nothing, and a script is planned completely before any of it starts. Its only
+//! I/O is a connector's check of whether a path is a pipe. A query passes through these modules:
 //!
-//! The planner does no I/O and runs nothing. A script is planned whole before any of it starts.
+//! | Module | Job |
+//! | --- | --- |
+//! | `parse` | parses Flink's dialect of SQL into [`statement`]s |
+//! | `resolve` | looks up names in the [`session`] and its [`catalog`] |
+//! | `bind` | builds a logical plan with DataFusion |
+//! | `analyzer` | runs the rules of `coerce`, `normalize`, `subquery` and `check` |
+//! | `rewrite` | optimizes the plan |
+//! | `lower` | builds the [`JobGraph`](rainstorm_engine::graph::JobGraph) |
+//!
+//! `query` drives these phases and chooses between streaming and batch. `stream` derives the
+//! changelog modes, keys and watermarks that they read, and `diagnose` converts DataFusion's errors.
+//!
+//! ```
+//! use std::sync::Arc;
+//! use rainstorm_engine::time::{ClockRef, SystemClock};
+//! use rainstorm_planner::{Planner, script::{Script, Step}, session::Session};
+//!
+//! let clock: ClockRef = Arc::new(SystemClock);
+//! let planner = Planner::new(&clock);
+//! let mut session = Session::default();
+//! let script = Script {
+//!     text: "CREATE TABLE t (a INT) WITH ('connector' = 'blackhole')".to_owned(),
+//!     ..Script::default()
+//! };
+//! let steps = planner.plan(&mut session, &script)?;
+//! assert!(matches!(&steps[..], [Step::Done { .. }]));
+//! assert!(session.table("t").is_some());
+//! # Ok::<(), rainstorm_planner::error::SqlErrors>(())
+//! ```
 
 mod analyzer;
 mod bind;
@@ -45,7 +71,8 @@ mod walk;
 pub use explain::annotated_graph;
 pub use planner::Planner;
 
-/// How deep the stack of a thread must be that plans, or runs plans: they are trees that are
-/// walked recursively, and [`Planner::plan`] refuses only those that need more. Of a stack only
-/// what is used takes memory.
+/// The stack size for a thread that plans queries or runs plans.
+///
+/// Plans are traversed recursively, and [`Planner::plan`] rejects only those that would need a
+/// larger stack. Only the part of a stack that is used takes memory.
 pub const STACK_BYTES: usize = 256 << 20;

@@ -1,4 +1,4 @@
-//! How DataFusion plans.
+//! The DataFusion options that all planning uses.
 
 use datafusion::config::ConfigOptions;
 

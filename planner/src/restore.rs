@@ -1,7 +1,7 @@
-//! A catalog, read back from its text.
+//! Loads a stored catalog from its script.
 //!
-//! What one definition refers to may have changed since it was written. Such a definition is kept
-//! as text, since a start must not fail for it, nor may it vanish.
+//! The objects that a definition refers to may have changed since it was stored. Such a definition
+//! is kept as text, because it must neither prevent a start nor be lost.
 
 use rainstorm_engine::function::Registry;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
@@ -18,7 +18,7 @@ const VERSION: u32 = 1;
 /// Begins the first line of a catalog, followed by its version. Version 1 is written without that line.
 const HEADER: &str = "-- rainstorm catalog ";
 
-/// Makes a catalog of its script.
+/// Builds a catalog from its script.
 ///
 /// # Errors
 /// If the script has a newer format, or does not consist of CREATE statements.

@@ -1,4 +1,4 @@
-//! What is planned, and what comes of it.
+//! The planner's input, a [`Script`], and its output, a list of [`Step`]s.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use rainstorm_engine::graph::{BatchQuery, ChangelogMode, JobGraph};
 
-/// A script and what its text depends on.
+/// A SQL script with the context that is needed to interpret it.
 #[derive(Debug, Clone, Default)]
 pub struct Script {
-    /// Statements, each but the last ended by a semicolon.
+    /// The statements, separated by semicolons.
     pub text: String,
     /// Directory that relative `path` options are resolved against (absolute).
     pub base_directory: String,
@@ -19,45 +19,47 @@ pub struct Script {
     pub variables: BTreeMap<String, String>,
 }
 
-/// One thing to do, in order; a step begins when the one before has ended, unless that is a job of
-/// INSERTs which never ends.
+/// One step of a planned script.
+///
+/// Steps run in order. Each starts when the previous one has finished, except that an unbounded
+/// INSERT job keeps running alongside the steps after it.
 #[derive(Debug)]
 pub enum Step {
-    /// DDL or SET: already applied to the session that was passed in.
+    /// DDL or SET, which has already been applied to the session.
     Done {
-        /// What was done, for people.
+        /// The confirmation to show to the user.
         message: String,
     },
-    /// Something that was accepted and is not what it may seem to be.
+    /// A statement that was accepted but may not do what the user expects.
     Warning {
         /// Why, for people.
         message: String,
     },
-    /// An answer that the planner itself computed: EXPLAIN, DESCRIBE, SHOW …
+    /// A result that the planner computed itself, such as that of EXPLAIN, DESCRIBE or SHOW TABLES.
     Rows(RecordBatch),
-    /// SHOW JOBS: the master answers.
+    /// SHOW JOBS, which the master answers.
     ShowJobs,
-    /// SHOW MEMBERS, likewise.
+    /// SHOW MEMBERS, which the master answers.
     ShowMembers,
-    /// ALTER JOB … SET parallelism: a running job goes on with another number of tasks.
+    /// ALTER JOB … SET PARALLELISM, which rescales a running job.
     AlterJob {
         /// The job, as in SHOW JOBS.
         name: String,
-        /// Its tasks per operator.
+        /// The new number of subtasks per stage.
         parallelism: usize,
     },
-    /// EXPLAIN ANALYZE JOB: the master shows what it has measured.
+    /// EXPLAIN ANALYZE JOB, for which the master shows the job's metrics.
     AnalyzeJob {
         /// The job, as in SHOW JOBS.
         name: String,
     },
-    /// A SELECT over bounded tables that DataFusion's batch engine answers.
+    /// A SELECT over bounded tables that runs on DataFusion's batch engine.
     Batch {
-        /// What to run.
+        /// The query to run.
         query: Arc<BatchQuery>,
-        /// `state.memory-budget`: bytes that its operators may hold.
+        /// The memory that its operators may use, from `state.memory-budget`.
         memory_budget_bytes: usize,
-        /// EXPLAIN ANALYZE: what was measured is shown in place of the rows.
+        /// Whether to show metrics instead of rows, for EXPLAIN ANALYZE.
         analyzed: bool,
     },
     /// A streaming job: the INSERTs of one step, or one SELECT.
@@ -73,37 +75,37 @@ pub struct TimedStep {
     pub timeout: Option<Duration>,
 }
 
-/// A job to be run.
+/// A planned streaming job.
 #[derive(Debug)]
 pub struct JobPlan {
-    /// What to run.
+    /// The graph to run.
     pub graph: JobGraph,
-    /// The name that `pipeline.name` gives it.
+    /// The job's name, from `pipeline.name`.
     pub name: Option<String>,
-    /// Tables written, by name; empty for a SELECT.
+    /// The names of the tables that the job writes. Empty for a SELECT.
     pub inserts: Vec<String>,
-    /// Whether it ends by itself: with its sources, or with enough rows.
+    /// Whether the job finishes by itself, because its sources are bounded or it reaches a LIMIT.
     pub bounded: bool,
-    /// How the client shows a SELECT's rows.
+    /// How the client presents the rows, if the job is a SELECT.
     pub query: Option<QueryOutput>,
-    /// For people: unbounded state without a TTL, and the like.
+    /// Warnings for the user, for example about unbounded state without a TTL.
     pub warnings: Vec<String>,
-    /// EXPLAIN ANALYZE: what was measured is shown in place of the rows.
+    /// Whether to show metrics instead of rows, for EXPLAIN ANALYZE.
     pub analyzed: bool,
 }
 
-/// How a client shows a SELECT's rows.
+/// How a client presents the rows of a SELECT.
 #[derive(Debug, Clone)]
 pub struct QueryOutput {
-    /// All columns that arrive; the first `visible` are shown, the rest only sort.
+    /// The columns that the client receives. The first `visible` are shown; the rest are sort keys.
     pub schema: SchemaRef,
     /// How many columns are shown.
     pub visible: usize,
-    /// Whether rows may be taken back.
+    /// Whether rows can be retracted.
     pub changelog: ChangelogMode,
-    /// The columns that say which row a change is about, where that is known.
+    /// The columns that identify the row to which a change applies, if they are known.
     pub upsert_key: Option<Vec<usize>>,
-    /// ORDER BY, applied to the folded final rows of bounded input.
+    /// ORDER BY, applied to the final rows of a bounded query.
     pub order_by: Vec<SortColumn>,
     /// OFFSET, applied after ORDER BY.
     pub offset: usize,

@@ -1,4 +1,4 @@
-//! What statements leave behind for those after them.
+//! The state that a session keeps between statements.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use crate::statement::ObjectKind;
 /// A client's catalog and settings.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Session {
-    /// What all sessions share; the caller keeps it after statements have changed it.
+    /// The objects that all sessions share. The caller persists them after a script changes them.
     pub catalog: Catalog,
-    /// CREATE TEMPORARY: this session's alone, found before what is shared.
+    /// The session's temporary objects, which shadow shared ones.
     pub temporary: Catalog,
-    /// SET and RESET.
+    /// The session's settings.
     pub settings: Settings,
 }
 
 impl Session {
-    /// Finds a table or view: exactly so written, temporary ones first; else whatever its case. Tables of the
-    /// system come last.
+    /// Finds a table or view. An exact match takes precedence over a case-insensitive one. Among
+    /// equal matches, temporary objects come first, then shared ones, then system tables.
     pub fn relation(&self, name: &str) -> Option<&Relation> {
         let layers = [&self.temporary, &self.catalog, system_tables()];
         let exact = layers
@@ -59,13 +59,13 @@ impl Session {
         self.temporary.functions().chain(self.catalog.functions())
     }
 
-    /// Says why a name is not known, where its definition could not be read back.
+    /// Returns a hint for an unknown name whose stored definition could not be loaded.
     pub(crate) fn unreadable(&self, kind: ObjectKind, name: &str) -> Option<String> {
         let unreadable = self.catalog.unreadable().find(|found| found.is_named(kind, name))?;
         Some(format!("its stored definition could not be loaded: {}", unreadable.reason))
     }
 
-    /// Returns the names of all tables and views, sorted, each once.
+    /// Returns the sorted, distinct names of all tables and views.
     pub fn relation_names(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self
             .temporary
@@ -79,14 +79,14 @@ impl Session {
     }
 }
 
-/// What a query is planned against.
+/// The environment in which a query is planned.
 #[derive(Debug, Clone, Copy)]
 pub struct QueryContext<'a> {
-    /// Tables, views, functions written as expressions, and settings.
+    /// The tables, views, SQL functions and settings.
     pub session: &'a Session,
-    /// All other functions.
+    /// The built-in functions.
     pub functions: &'a Registry,
-    /// Directory that relative paths are resolved against; `None` for text that is kept and may be
-    /// read anywhere.
+    /// The directory that relative paths are resolved against. It is `None` for stored definitions,
+    /// which may be used from any directory.
     pub base_directory: Option<&'a str>,
 }

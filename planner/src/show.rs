@@ -1,4 +1,4 @@
-//! SHOW, DESCRIBE and the texts of definitions.
+//! The results of SHOW and DESCRIBE, and the conversion of definitions back to SQL.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::session::Session;
 use crate::statement::Show;
 use crate::types::{identifier_sql, type_sql};
 
-/// Returns rows of texts.
+/// Builds a batch of string columns.
 pub(crate) fn text_rows<const N: usize>(
     names: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
@@ -31,12 +31,12 @@ pub(crate) fn text_rows<const N: usize>(
         .expect("columns have the schema's types and one length")
 }
 
-/// Returns a text of several lines, one per row.
+/// Builds a batch with one row for each line of `text`.
 pub(crate) fn lines(name: &str, text: &str) -> RecordBatch {
     text_rows([name], text.lines().map(|line| [line.to_owned()]))
 }
 
-/// Answers a SHOW that the planner can answer.
+/// Returns the result of a SHOW statement that does not need the cluster.
 pub(crate) fn show(session: &Session, functions: &Registry, show: Show) -> RecordBatch {
     let relations = || session.relation_names().into_iter().filter_map(|n| session.relation(n));
     match show {
@@ -102,8 +102,8 @@ pub(crate) fn describe_schema(schema: &Schema) -> RecordBatch {
 }
 
 impl Catalog {
-    /// Returns the script that makes this catalog again: its CREATE statements in the order in
-    /// which they were made, with absolute paths.
+    /// Returns a script that recreates this catalog. It has the CREATE statements in creation
+    /// order, with absolute paths.
     #[must_use]
     pub fn to_script(&self) -> String {
         let mut texts: Vec<(u64, String)> =
@@ -116,7 +116,7 @@ impl Catalog {
 }
 
 impl Relation {
-    /// Returns the statement that makes it.
+    /// Returns the statement that creates it.
     #[must_use]
     pub fn to_sql(&self) -> String {
         match self {
@@ -127,7 +127,7 @@ impl Relation {
 }
 
 impl TableDefinition {
-    /// Returns the CREATE TABLE statement that makes it, with absolute paths.
+    /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {
         let mut lines: Vec<String> = self.columns.iter().map(column_sql).collect();
@@ -174,7 +174,7 @@ fn column_sql(column: &Column) -> String {
 }
 
 impl ViewDefinition {
-    /// Returns the CREATE VIEW statement that makes it.
+    /// Returns the CREATE VIEW statement that creates it.
     #[must_use]
     pub fn to_sql(&self) -> String {
         let mut sql =
@@ -191,7 +191,7 @@ impl ViewDefinition {
 }
 
 impl FunctionDefinition {
-    /// Returns the CREATE FUNCTION statement that makes it.
+    /// Returns the CREATE FUNCTION statement that creates it.
     #[must_use]
     pub fn to_sql(&self) -> String {
         let args: Vec<String> = self

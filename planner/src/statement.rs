@@ -1,10 +1,10 @@
-//! Parsed statements.
+//! The syntax trees of statements. Queries and expressions inside them are sqlparser's.
 
 use arrow::datatypes::DataType;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::tokenizer::Span;
 
-/// A statement of the dialect. Names are as written.
+/// A parsed statement. Its names are spelled as in the script.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Statement {
     /// CREATE TABLE.
@@ -36,20 +36,20 @@ pub enum Statement {
     AlterJob {
         /// The job's name or id.
         name: String,
-        /// Its tasks per operator.
+        /// The new number of subtasks per stage.
         parallelism: usize,
     },
     /// DESCRIBE.
     Describe(Ident),
     /// EXPLAIN of a query or INSERTs.
     Explain(Box<Statement>),
-    /// EXPLAIN ANALYZE of one of these: it is run, and measured.
+    /// EXPLAIN ANALYZE of a query or INSERTs, which runs and measures them.
     Analyze(Box<Statement>),
-    /// EXPLAIN ANALYZE JOB, by its name.
+    /// EXPLAIN ANALYZE JOB, with the job's name.
     AnalyzeJob(String),
 }
 
-/// What SHOW lists.
+/// The kind of object that SHOW lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Show {
     /// Tables and views.
@@ -66,7 +66,7 @@ pub enum Show {
     Settings,
 }
 
-/// Kinds of things in a catalog.
+/// The kind of an object in the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObjectKind {
     /// A table.
@@ -77,7 +77,7 @@ pub enum ObjectKind {
     Function,
 }
 
-/// What a CREATE says about a name that is taken, and how long the new thing lives.
+/// The modifiers of a CREATE statement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CreateMode {
     /// OR REPLACE.
@@ -93,7 +93,7 @@ pub struct CreateMode {
 pub struct CreateTable {
     /// The name.
     pub name: Ident,
-    /// OR REPLACE and the like.
+    /// OR REPLACE, IF NOT EXISTS and TEMPORARY.
     pub mode: CreateMode,
     /// The columns.
     pub columns: Vec<ColumnClause>,
@@ -103,7 +103,7 @@ pub struct CreateTable {
     pub primary_key: Vec<Ident>,
     /// PARTITIONED BY.
     pub partitioned_by: Vec<Ident>,
-    /// WITH, each with the places of key and value.
+    /// The options in WITH.
     pub options: Vec<TableOption>,
     /// LIKE.
     pub like: Option<Ident>,
@@ -116,13 +116,13 @@ pub struct CreateTable {
 pub struct ColumnClause {
     /// The name.
     pub name: Ident,
-    /// A type, or an expression.
+    /// Whether the column is physical or computed.
     pub kind: ColumnClauseKind,
     /// COMMENT.
     pub comment: Option<String>,
 }
 
-/// Where a declared column's values come from.
+/// The definition of a physical or a computed column.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "there are few of them, and none on a hot path")]
 pub enum ColumnClauseKind {
@@ -130,25 +130,25 @@ pub enum ColumnClauseKind {
     Physical {
         /// The type.
         data_type: DataType,
-        /// The type as SQL has it, such as VARCHAR(10).
+        /// The type as declared, such as `VARCHAR(10)`.
         declared: String,
-        /// Whether it may be null.
+        /// Whether the column is nullable.
         nullable: bool,
     },
     /// `name AS expression`.
     Computed(Expr),
 }
 
-/// `'key' = 'value'`.
+/// A `'key' = 'value'` option in WITH or in a hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableOption {
     /// The key.
     pub key: String,
     /// The value.
     pub value: String,
-    /// Where the key stands.
+    /// The position of the key.
     pub key_span: Span,
-    /// Where the value stands.
+    /// The position of the value.
     pub value_span: Span,
 }
 
@@ -157,9 +157,9 @@ pub struct TableOption {
 pub struct CreateView {
     /// The name.
     pub name: Ident,
-    /// OR REPLACE and the like.
+    /// OR REPLACE, IF NOT EXISTS and TEMPORARY.
     pub mode: CreateMode,
-    /// Names of the columns; empty: the query's own.
+    /// The column names. If empty, the query's column names are used.
     pub columns: Vec<Ident>,
     /// The query.
     pub query: Box<Query>,
@@ -174,51 +174,51 @@ pub struct CreateView {
 pub struct CreateFunction {
     /// The name.
     pub name: Ident,
-    /// OR REPLACE and the like.
+    /// OR REPLACE, IF NOT EXISTS and TEMPORARY.
     pub mode: CreateMode,
     /// Names and types of the arguments.
     pub args: Vec<(Ident, DataType)>,
     /// The type of the result.
     pub return_type: DataType,
-    /// The result.
+    /// The expression after RETURN.
     pub body: Expr,
 }
 
 /// DROP.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Drop {
-    /// What is dropped.
+    /// The kind of object to drop.
     pub kind: ObjectKind,
-    /// Its name.
+    /// The object's name.
     pub name: Ident,
     /// IF EXISTS.
     pub if_exists: bool,
-    /// TEMPORARY: leaves shared ones alone.
+    /// TEMPORARY: only a temporary object is dropped.
     pub temporary: bool,
 }
 
 /// INSERT INTO or INSERT OVERWRITE.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Insert {
-    /// The table; in its declared spelling once names are resolved.
+    /// The target table. Name resolution changes it to the declared spelling.
     pub table: Ident,
-    /// What a hint gives the table for this INSERT.
+    /// The options from a hint, which apply to this INSERT only.
     pub options: Vec<TableOption>,
-    /// The columns that the query's columns go to, in order; empty: all physical ones.
+    /// The target columns. If empty, all physical columns are written in order.
     pub columns: Vec<Ident>,
     /// PARTITION (column = value, …).
     pub partition: Vec<(Ident, Expr)>,
     /// OVERWRITE.
     pub overwrite: bool,
-    /// The rows.
+    /// The query that produces the rows.
     pub source: Box<Query>,
 }
 
-/// A statement and where it stands.
+/// A statement with its position in the script.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ParsedStatement {
     /// The statement.
     pub statement: Statement,
-    /// From its first token to its last.
+    /// The span from its first token to its last.
     pub span: Span,
 }

@@ -1,4 +1,4 @@
-//! SQL's types, by their texts.
+//! SQL types as declared, with the lengths and precisions that Arrow's types do not record.
 
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
@@ -8,8 +8,7 @@ use rainstorm_engine::function::Registry;
 
 pub use rainstorm_engine::wording::{identifier_sql, type_sql};
 
-/// Takes the length out of the text of VARCHAR(n) or CHAR(n), with the function that gives a text
-/// this length.
+/// Returns the length in `VARCHAR(n)` or `CHAR(n)`, and the function that enforces it.
 pub(crate) fn character_limit(text: &str) -> Option<(&'static str, u64)> {
     let (name, length) = text.strip_suffix(')')?.split_once('(')?;
     let function = match name {
@@ -20,15 +19,15 @@ pub(crate) fn character_limit(text: &str) -> Option<(&'static str, u64)> {
     Some((function, length.parse().ok()?))
 }
 
-/// Returns the length in a type's text, such as that of `CHAR(3)` or `VARBINARY(3)`.
+/// Returns the length in a declared type such as `CHAR(3)` or `VARBINARY(3)`.
 pub(crate) fn declared_length(text: &str) -> Option<u64> {
     let (name, length) = text.strip_suffix(')')?.split_once('(')?;
     let has_length = matches!(name, "CHAR" | "VARCHAR" | "BINARY" | "VARBINARY");
     has_length.then(|| length.parse().ok()).flatten()
 }
 
-/// Returns how many nanoseconds lie between the times of a type's text, where that is more than
-/// between those of its Arrow type.
+/// Returns the resolution of a declared timestamp type in nanoseconds, if it is coarser than that
+/// of its Arrow type.
 pub(crate) fn coarser_unit(text: &str) -> Option<u64> {
     let digits = text
         .strip_suffix(')')?
@@ -38,11 +37,11 @@ pub(crate) fn coarser_unit(text: &str) -> Option<u64> {
     (digits % 3 != 0 || digits == 0).then(|| 10_u64.pow(9 - digits.min(9)))
 }
 
-/// Takes the digits from a time that a column declared as `TIMESTAMP(n)` does not have; other
-/// values stay as they are.
+/// Truncates a value to the precision of a column declared as `TIMESTAMP(n)`. Values of other types
+/// are unchanged.
 ///
 /// # Errors
-/// What DataFusion complains about.
+/// If the registry lacks `date_bin`.
 pub(crate) fn with_declared_digits(
     value: Expr,
     declared: &str,

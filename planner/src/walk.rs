@@ -1,4 +1,4 @@
-//! Rules of ours over plans, those of one stage in one walk.
+//! Applies several rewrite rules to a plan in one traversal.
 
 use std::sync::Arc;
 
@@ -10,17 +10,18 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
 
-/// Rewrites a node whose inputs are rewritten, before its expressions are.
+/// A rule for a plan node. It runs after the node's inputs are rewritten, and before its
+/// expressions.
 pub(crate) type NodeRule<'a> = &'a dyn Fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>;
 
-/// Rewrites an expression over the columns of a schema whose parts are rewritten.
+/// A rule for an expression over a schema. It runs after the expression's children are rewritten.
 pub(crate) type ExprRule<'a> = &'a dyn Fn(Expr, &DFSchema) -> Result<Transformed<Expr>>;
 
-/// Applies rules to each node of a plan and of the subqueries in it, from the bottom up, in their
-/// order. Columns keep their names. Where an expression gets another type, what is above has it.
+/// Applies the rules, in order, to every node of a plan and its subqueries, bottom-up. Columns keep
+/// their names, and changed types propagate upwards.
 ///
 /// # Errors
-/// Those of the rules.
+/// If a rule fails.
 pub(crate) fn walk(
     plan: LogicalPlan,
     nodes: &[NodeRule<'_>],
@@ -39,10 +40,7 @@ pub(crate) fn walk(
     Ok(walked.data)
 }
 
-/// Gives what subqueries say of the columns of outer queries the types that these have now.
-///
-/// # Errors
-/// None of its own.
+/// Updates the types of outer references in subqueries to match the outer query's columns.
 pub(crate) fn with_outer_types(plan: LogicalPlan) -> Result<LogicalPlan> {
     let told = plan.rewrite_down(|node| {
         let outer = merge_schema(&node.inputs());
@@ -71,10 +69,10 @@ fn of_subquery(plan: LogicalPlan, outer: &DFSchema) -> Result<Transformed<Logica
     plan.rewrite_down(|node| node.map_expressions(|expr| expr.rewrite_up(of_part)))
 }
 
-/// Rewrites each expression of a node as a whole. Columns keep their names.
+/// Applies a rule to each top-level expression of a node. Columns keep their names.
 ///
 /// # Errors
-/// Those of the rule.
+/// If the rule fails.
 pub(crate) fn each_expression(
     plan: LogicalPlan,
     rule: impl Fn(Expr, &DFSchema) -> Result<Transformed<Expr>>,
@@ -94,16 +92,16 @@ pub(crate) fn each_expression(
     })
 }
 
-/// Returns what stands for a part of an expression, and the input with the columns that this needs; `None`
-/// where the part stays.
+/// A rule that replaces a subexpression with a joined column. It returns the replacement and the
+/// new input, or `None` to keep the subexpression.
 pub(crate) type JoinRule<'a> =
     &'a dyn Fn(&Expr, &Arc<LogicalPlan>) -> Result<Option<(Expr, LogicalPlan)>>;
 
-/// Replaces subqueries in what a node selects, filters by or aggregates with columns that are joined to its input.
-/// The node's own columns stay as they are.
+/// Replaces subqueries in a projection, filter or aggregation with columns that are joined to its
+/// input. The node's output columns do not change.
 ///
 /// # Errors
-/// Those of the rule.
+/// If the rule fails.
 pub(crate) fn with_parts_joined(
     plan: LogicalPlan,
     rule: JoinRule<'_>,
@@ -141,10 +139,7 @@ pub(crate) fn with_parts_joined(
     })
 }
 
-/// Tells whether a plan or one of its subqueries has such a part in an expression.
-///
-/// # Errors
-/// None of its own.
+/// Tells whether any subexpression in a plan or its subqueries satisfies `is_meant`.
 pub(crate) fn has_expression(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
@@ -156,7 +151,7 @@ pub(crate) fn has_expression(plan: &LogicalPlan, is_meant: fn(&Expr) -> bool) ->
     Ok(found)
 }
 
-/// Tells whether an expression is a query or a test of one.
+/// Tells whether an expression is a scalar subquery or a subquery predicate.
 pub(crate) fn is_subquery(expr: &Expr) -> bool {
     matches!(
         expr,
@@ -164,7 +159,7 @@ pub(crate) fn is_subquery(expr: &Expr) -> bool {
     )
 }
 
-/// Tells whether a plan or what is below it has columns of the query around.
+/// Tells whether a plan refers to columns of an outer query.
 pub(crate) fn is_correlated(plan: &LogicalPlan) -> Result<bool> {
     let is_outer = |part: &Expr| Ok(matches!(part, Expr::OuterReferenceColumn(..)));
     plan.exists(|node| {

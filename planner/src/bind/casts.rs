@@ -1,9 +1,9 @@
-//! Casts that tell columns apart.
+//! Disambiguates columns whose expressions differ only in casts or subqueries.
 //!
-//! DataFusion names what it aggregates and groups by after its expression, without the casts in it, and
-//! refuses a query with two columns of one name: `SUM(k)` beside `SUM(CAST(k AS DOUBLE))`. There the casts
-//! get a function around them that stays in the name.
-//! The same goes for subqueries, and for UNNEST, where it takes one column for the other.
+//! DataFusion names aggregates and grouping keys after their expressions without the casts, and
+//! then rejects duplicate names, as with `SUM(k)` and `SUM(CAST(k AS DOUBLE))`. Such a cast is
+//! wrapped in a function that keeps it in the name. The same applies to subqueries, and to UNNEST,
+//! where DataFusion would confuse the two columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! `map[key]` with a key that differs from row to row, `array[n]` and `array[from:to]`.
+//! Plans `array[n]`, `array[from:to]`, and `map[key]` with a key that is not a literal.
 
 use std::sync::Arc;
 

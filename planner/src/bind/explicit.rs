@@ -1,4 +1,5 @@
-//! What DataFusion binds rightly only where it is written out.
+//! Spells out syntax whose implicit form DataFusion binds incorrectly, such as the default OVER
+//! frame.
 
 use std::convert::Infallible;
 use std::ops::ControlFlow;

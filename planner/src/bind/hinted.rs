@@ -1,4 +1,4 @@
-//! `table /*+ OPTIONS(…) */`: the table with other options.
+//! Applies the options of `table /*+ OPTIONS(…) */` to the table's scan.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
-//! From syntax trees to logical plans, through DataFusion's SQL planner.
+//! Binding: from a resolved syntax tree to a logical plan, with DataFusion's SQL planner.
+//!
+//! The submodules plan what DataFusion lacks, such as windowing table functions, temporal tables,
+//! changelog tables and hints.
 
 mod casts;
 mod changelog;
@@ -50,15 +53,15 @@ use crate::stream::{Results, Watermark, derive, plan_of};
 use crate::types::{coarser_unit, with_declared_digits};
 use crate::visit::check_cancelled;
 
-/// Binds a query's names: tables to scans, views to their plans, functions to functions.
+/// Binds a query. Tables become scans, and views are inlined.
 ///
 /// # Errors
-/// What DataFusion or the windowing tables complain about.
+/// If DataFusion or one of the relation planners rejects the query.
 pub(crate) fn bind_query(context: QueryContext<'_>, query: &Query) -> Result<LogicalPlan> {
     changelog::window_changelog_lines(Binder::new(context).query(query)?, context.functions)
 }
 
-/// Binds a query that goes on with the cluster's logs as they grow, where it reads them.
+/// Like [`bind_query`], but reads `rainstorm.logs` as an unbounded stream.
 ///
 /// # Errors
 /// As [`bind_query`].
@@ -70,15 +73,15 @@ pub(crate) fn bind_following(context: QueryContext<'_>, query: &Query) -> Result
 /// Binds a view.
 ///
 /// # Errors
-/// What is wrong with it, as a [`ViewError`] since its text is elsewhere.
+/// A [`ViewError`], because positions in the view's text do not refer to the script.
 pub(crate) fn bind_view(context: QueryContext<'_>, view: &ViewDefinition) -> Result<LogicalPlan> {
     changelog::window_changelog_lines(Binder::new(context).view_plan(view)?, context.functions)
 }
 
-/// Binds an expression over columns as those of a table are bound.
+/// Binds an expression over the columns of a schema.
 ///
 /// # Errors
-/// What DataFusion complains about.
+/// If DataFusion rejects the expression.
 pub(crate) fn bind_expression(
     context: QueryContext<'_>,
     expr: &SqlExpr,
@@ -90,7 +93,7 @@ pub(crate) fn bind_expression(
 /// Binds an expression without columns.
 ///
 /// # Errors
-/// What DataFusion complains about.
+/// If DataFusion rejects the expression.
 pub(crate) fn bind_constant(context: QueryContext<'_>, expr: &SqlExpr) -> Result<Expr> {
     bind_expression(context, expr, &DFSchema::empty())
 }

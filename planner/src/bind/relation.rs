@@ -1,4 +1,4 @@
-//! Views, and tables with more than physical columns, as DataFusion sees them.
+//! The table source for a view, or for a table with computed columns or a watermark.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
-//! `SELECT /*+ STATE_TTL(…) */`. DataFusion shows planners tables and no SELECT, so each time is put around its table.
+//! Plans `SELECT /*+ STATE_TTL(…) */`.
+//!
+//! DataFusion's relation planners see tables but not the SELECT around them. So each hinted table
+//! is first wrapped in parentheses whose alias carries the TTL.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! `table FOR SYSTEM_TIME AS OF time`: the right side of a lookup join.
+//! Plans `table FOR SYSTEM_TIME AS OF time`, the right side of a lookup join.
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, TableReference};

@@ -1,4 +1,5 @@
-//! `UNNEST(array) [WITH ORDINALITY] AS u (a, b, …)`: several columns of one array.
+//! Plans `UNNEST(array) [WITH ORDINALITY] AS u (a, b, …)`, which returns several columns for one
+//! array.
 
 use std::sync::Arc;
 

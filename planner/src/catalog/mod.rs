@@ -1,4 +1,4 @@
-//! Tables, views and functions by name.
+//! The catalog: definitions of tables, views and SQL functions.
 
 mod source;
 mod system;
@@ -16,14 +16,14 @@ pub use self::source::CatalogTable;
 pub(crate) use self::system::{followed, system_tables};
 use crate::statement::{ObjectKind, TableOption};
 
-/// A table: its columns and where its rows are.
+/// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TableDefinition {
     /// The name as declared.
     pub name: String,
-    /// The columns in their order.
+    /// The columns in declaration order.
     pub columns: Vec<Column>,
-    /// WATERMARK FOR: the event time's column, and the watermark of a row over all columns.
+    /// WATERMARK FOR: the event-time column and the watermark expression, which may use any column.
     pub watermark: Option<(String, Opaque<Expr>)>,
     /// PRIMARY KEY … NOT ENFORCED columns.
     pub primary_key: Vec<String>,
@@ -33,7 +33,7 @@ pub struct TableDefinition {
     pub connector: String,
     /// The other WITH options; a `path` is an absolute URL.
     pub options: BTreeMap<String, String>,
-    /// Whether it ends with its session.
+    /// Whether the table is dropped when its session ends.
     pub temporary: bool,
     /// COMMENT.
     pub comment: Option<String>,
@@ -44,28 +44,28 @@ pub struct TableDefinition {
 pub struct Column {
     /// The name as declared.
     pub name: String,
-    /// The type; of a computed column its expression's.
+    /// The Arrow type. For a computed column, it is the type of the expression.
     pub data_type: DataType,
-    /// The type as SQL has it, which may say more: VARCHAR(10), TIMESTAMP_LTZ(3).
+    /// The SQL type as declared, such as `VARCHAR(10)` or `TIMESTAMP_LTZ(3)`.
     pub declared: String,
-    /// Whether it may be null.
+    /// Whether the column is nullable.
     pub nullable: bool,
-    /// Where its values come from.
+    /// Whether the column is physical or computed.
     pub kind: ColumnKind,
     /// COMMENT.
     pub comment: Option<String>,
 }
 
-/// Where a column's values come from.
+/// The origin of a column's values.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ColumnKind {
-    /// The connector.
+    /// The connector reads and writes the column.
     Physical,
-    /// An expression over the physical columns; cannot be written.
+    /// The column is computed from the physical columns and cannot be written.
     Computed(Opaque<Expr>),
 }
 
-/// Tells whether these are the options of a table of upserts.
+/// Tells whether the options describe an upsert table.
 pub(crate) fn has_upserts(options: &BTreeMap<String, String>) -> bool {
     options.get(CHANGELOG_MODE).is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
 }
@@ -112,8 +112,8 @@ impl TableDefinition {
         }
     }
 
-    /// Returns the lines of a changelog as a plain table: the kind of each change, then the row. `None` of
-    /// other tables.
+    /// Returns a changelog table as a plain table of its lines: the row kind, then the physical
+    /// columns. Returns `None` for other tables.
     pub(crate) fn lines(&self) -> Option<Self> {
         let kind = undeclared(self.options.get(CHANGELOG_COLUMN)?, DataType::Utf8View);
         let columns = [kind].into_iter().chain(self.physical_columns().cloned()).collect();
@@ -126,7 +126,7 @@ impl TableDefinition {
         Some(lines)
     }
 
-    /// Returns the lines as they are read: upserts with the columns that tell which came last.
+    /// Like [`lines`](Self::lines), but an upsert table also gets the columns that order its lines.
     pub(crate) fn ordered_lines(&self) -> Option<Self> {
         let mut lines = self.lines()?;
         if self.has_upserts() {
@@ -153,15 +153,15 @@ impl TableDefinition {
         has_upserts(&self.options)
     }
 
-    /// Returns the table with options of a hint over its own.
+    /// Returns a copy of the table in which the options of a hint override its own.
     pub(crate) fn with_options(&self, hint: &[TableOption]) -> Self {
         let mut table = self.clone();
         table.options.extend(hint.iter().map(|option| (option.key.clone(), option.value.clone())));
         table
     }
 
-    /// Returns the indices of the named columns among the physical ones; names that are not
-    /// there are left out.
+    /// Returns the indices of the named columns among the physical columns. Unknown names are
+    /// skipped.
     #[must_use]
     pub fn physical_indices(&self, names: &[String]) -> Vec<usize> {
         names
@@ -177,24 +177,24 @@ impl Column {
     }
 }
 
-/// A named query.
+/// The definition of a view.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ViewDefinition {
     /// The name as declared.
     pub name: String,
-    /// Names of the columns; empty: the query's own.
+    /// The column names. If empty, the query's column names are used.
     pub columns: Vec<String>,
-    /// The query as written; names in it are resolved where the view is used.
+    /// The query as written. Its names are resolved each time the view is used.
     pub query: Opaque<Query>,
     /// The query's text.
     pub query_sql: String,
-    /// Whether it ends with its session.
+    /// Whether the view is dropped when its session ends.
     pub temporary: bool,
     /// COMMENT.
     pub comment: Option<String>,
 }
 
-/// A function written as an expression, expanded where it is called.
+/// The definition of a SQL function, which is inlined at each call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FunctionDefinition {
     /// The name as declared.
@@ -203,14 +203,14 @@ pub struct FunctionDefinition {
     pub args: Vec<(String, DataType)>,
     /// The type of the result.
     pub return_type: DataType,
-    /// The result, over the arguments; functions of this kind that it was written with are
-    /// expanded, so that it outlives them.
+    /// The expression that computes the result. Calls of other SQL functions are already inlined,
+    /// so dropping those does not affect this function.
     pub body: Opaque<Expr>,
-    /// Whether it ends with its session.
+    /// Whether the function is dropped when its session ends.
     pub temporary: bool,
 }
 
-/// A table or a view: they share their names.
+/// A table or a view. They share one namespace.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Relation {
     /// A table.
@@ -230,32 +230,34 @@ impl Relation {
     }
 }
 
-/// A definition that could not be read back. Its text is kept, so that nothing is lost by reading
-/// a catalog and writing it again.
+/// A stored definition that could not be loaded. Its text is kept, so that loading a catalog and
+/// saving it again loses nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreadable {
-    /// What is defined.
+    /// The kind of object.
     pub kind: ObjectKind,
-    /// The name as declared; empty where the text does not show one.
+    /// The name as declared, or empty if it could not be found in the text.
     pub name: String,
     /// The CREATE statement.
     pub sql: String,
-    /// What is wrong with it.
+    /// The error that loading it gave.
     pub reason: String,
 }
 
 impl Unreadable {
-    /// Tells whether a name of this kind means it: tables and views share their names.
+    /// Tells whether it has this name in the namespace of `kind`.
     pub(crate) fn is_named(&self, kind: ObjectKind, name: &str) -> bool {
         let functions = [kind, self.kind].map(|kind| kind == ObjectKind::Function);
         functions[0] == functions[1] && self.name == name
     }
 }
 
-/// Tables, views and functions. Names are case-sensitive, but one that is not found as it is
-/// written is found whatever its case, if that leaves one.
+/// A set of tables, views and functions.
 ///
-/// Cloning is cheap for what it holds; a script is planned on a clone.
+/// A lookup prefers an exact match of the name. Otherwise it accepts a case-insensitive match, if
+/// there is exactly one.
+///
+/// Clones share their definitions, so cloning is cheap. A script is planned on a clone.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
     relations: BTreeMap<String, (u64, Relation)>,
@@ -285,70 +287,70 @@ impl Catalog {
         self.functions.values().map(|(_, function)| function)
     }
 
-    /// Returns tables and views with numbers that rise in the order in which they were made.
+    /// Returns the tables and views, each with its rank in creation order.
     pub(crate) fn ordered_relations(&self) -> impl Iterator<Item = (u64, &Relation)> {
         self.relations.values().map(|(order, relation)| (*order, relation))
     }
 
-    /// Returns functions with numbers that rise in the order in which they were made.
+    /// Returns the functions, each with its rank in creation order.
     pub(crate) fn ordered_functions(
         &self,
     ) -> impl Iterator<Item = (u64, &Arc<FunctionDefinition>)> {
         self.functions.values().map(|(order, function)| (*order, function))
     }
 
-    /// Returns the definitions that could not be read back, oldest first.
+    /// Returns the definitions that could not be loaded, oldest first.
     pub fn unreadable(&self) -> impl Iterator<Item = &Unreadable> {
         self.unreadable.iter().map(|(_, unreadable)| unreadable)
     }
 
-    /// Returns definitions that could not be read back with numbers like the others' numbers.
+    /// Returns the definitions that could not be loaded, each with its rank in creation order.
     pub(crate) fn ordered_unreadable(&self) -> impl Iterator<Item = (u64, &Unreadable)> {
         self.unreadable.iter().map(|(order, unreadable)| (*order, unreadable))
     }
 
-    /// Keeps a definition that could not be read back.
+    /// Keeps a definition that could not be loaded.
     pub(crate) fn put_unreadable(&mut self, unreadable: Unreadable) {
         self.unreadable.push((self.next, unreadable));
         self.next += 1;
     }
 
-    /// Takes out what could not be read back under exactly this name; tells whether there was any.
+    /// Removes the unreadable definitions with exactly this name, and tells whether there were any.
     pub(crate) fn remove_unreadable(&mut self, kind: ObjectKind, name: &str) -> bool {
         let before = self.unreadable.len();
         self.unreadable.retain(|(_, unreadable)| !unreadable.is_named(kind, name));
         self.unreadable.len() < before
     }
 
-    /// Puts a table or view in, in place of what had exactly its name.
+    /// Adds a table or view, replacing any that has exactly the same name.
     pub fn put_relation(&mut self, relation: Relation) {
         self.remove_unreadable(ObjectKind::Table, relation.name());
         put(&mut self.relations, &mut self.next, relation.name().to_owned(), relation);
     }
 
-    /// Puts a function in, in place of what had exactly its name.
+    /// Adds a function, replacing any that has exactly the same name.
     pub fn put_function(&mut self, function: Arc<FunctionDefinition>) {
         self.remove_unreadable(ObjectKind::Function, &function.name);
         put(&mut self.functions, &mut self.next, function.name.clone(), function);
     }
 
-    /// Takes out the table or view of exactly this name.
+    /// Removes the table or view with exactly this name.
     pub(crate) fn remove_exact_relation(&mut self, name: &str) {
         self.relations.remove(name);
     }
 
-    /// Takes out the function of exactly this name.
+    /// Removes the function with exactly this name.
     pub(crate) fn remove_exact_function(&mut self, name: &str) {
         self.functions.remove(name);
     }
 
-    /// Takes out the table or view that `name` finds.
+    /// Removes the table or view that [`relation`](Self::relation) finds for `name`.
     pub fn remove_relation(&mut self, name: &str) -> Option<Relation> {
         let name = self.relation(name)?.name().to_owned();
         self.relations.remove(&name).map(|(_, relation)| relation)
     }
 
-    /// Takes out the function that `name` finds.
+    /// Removes the function that [`function`](Self::function) finds for `name`.
     pub fn remove_function(&mut self, name: &str) -> Option<Arc<FunctionDefinition>> {
         let name = self.function(name)?.name.clone();
         self.functions.remove(&name).map(|(_, function)| function)

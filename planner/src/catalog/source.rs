@@ -1,4 +1,4 @@
-//! Tables of the catalog as DataFusion sees them.
+//! Catalog tables as DataFusion table sources.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use datafusion::logical_expr::TableSource;
 
 use super::TableDefinition;
 
-/// What a `TableScan` in a plan of ours reads: the physical columns of a table.
+/// The source of a `TableScan`: the physical columns of a catalog table.
 ///
-/// Lowering, and the plan of a query in batch, find the table's definition here.
+/// Lowering and batch planning get the table's definition from it.
 #[derive(Debug)]
 pub struct CatalogTable {
     definition: Arc<TableDefinition>,
@@ -29,7 +29,7 @@ impl CatalogTable {
         &self.definition
     }
 
-    /// Returns the definition of the table that a scan's source stands for.
+    /// Returns the definition behind a scan's source, if that is a catalog table.
     #[must_use]
     pub fn definition_of(source: &Arc<dyn TableSource>) -> Option<&Arc<TableDefinition>> {
         let source: &dyn Any = source.as_ref();

@@ -1,4 +1,6 @@
-//! Tables that the system has of itself. They are there whatever people define, and are not listed with that.
+//! The system tables in the schemas `rainstorm` and `information_schema`.
+//!
+//! They exist in every session and are not listed among the user's tables.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -15,7 +17,7 @@ use crate::parse::{interval, parse_declared};
 
 const LOGS: &str = "rainstorm.logs";
 
-/// What the cluster is asked for when a query runs.
+/// The tables whose rows the cluster supplies when a query runs.
 const OF_CLUSTER: [(&str, &str); 9] = [
     (LOGS, "ts TIMESTAMP(3), node STRING, level STRING, target STRING, job_id STRING, operator STRING,
          subtask INT, attempt INT, message STRING, fields MAP<STRING, STRING>"),
@@ -37,7 +39,7 @@ const OF_CLUSTER: [(&str, &str); 9] = [
     ("rainstorm.metrics", "node STRING, name STRING, kind STRING, labels MAP<STRING, STRING>, value DOUBLE"),
 ];
 
-/// What the session knows when a query is planned.
+/// The tables whose rows the session supplies when a query is planned.
 const OF_SESSION: [(&str, &str); 6] = [
     ("rainstorm.settings", "key STRING, value STRING, description STRING"),
     ("rainstorm.functions", "name STRING, kind STRING"),
@@ -57,7 +59,7 @@ const OF_SESSION: [(&str, &str); 6] = [
     ),
 ];
 
-/// Returns all of them.
+/// Returns the catalog of all system tables.
 pub(crate) fn system_tables() -> &'static Catalog {
     static TABLES: LazyLock<Catalog> = LazyLock::new(|| {
         let of_cluster = OF_CLUSTER.map(|(name, columns)| {
@@ -79,7 +81,7 @@ pub(crate) fn system_tables() -> &'static Catalog {
     &TABLES
 }
 
-/// Returns the logs as a stream that never ends, if that is the table.
+/// Returns the unbounded form of `rainstorm.logs`, or `None` for any other table.
 pub(crate) fn followed(table: &TableDefinition) -> Option<Arc<TableDefinition>> {
     (table.name == LOGS && table.connector == "system").then(|| {
         // Its reader tells the watermark, which is so far behind the clock.

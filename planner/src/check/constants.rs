@@ -1,4 +1,4 @@
-//! Constants, computed before anything runs.
+//! Evaluates constant expressions and validates constant arguments at planning time.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ use sqlparser::tokenizer::Span;
 
 use crate::error::{SqlError, SqlErrorCode, fail};
 
-/// Computes what is constant and could not be folded. What CASE, AND, OR and COALESCE may never
-/// get to is left alone.
+/// Evaluates the constants that could not be folded. Those that CASE, AND, OR or COALESCE may never
+/// reach are skipped.
 pub(crate) fn compute_constants(expr: &Expr) -> Result<()> {
     expr.apply(|part| {
         if is_lazy(part) {
@@ -36,7 +36,7 @@ pub(crate) fn compute_constants(expr: &Expr) -> Result<()> {
     .map(drop)
 }
 
-/// Returns the value of an expression that has the same in every row, if it has one.
+/// Returns the value of a constant expression.
 pub(crate) fn constant_value(expr: &Expr) -> Option<ScalarValue> {
     match expr {
         Expr::Literal(value, _) => Some(value.clone()),
@@ -75,7 +75,8 @@ const WITH_OPTIONS: &[(&str, usize)] = &[
     ("timestampdiff", 0),
 ];
 
-/// Calls functions whose options are constants with some value in place of the columns.
+/// Validates constant options, such as units and patterns, by calling their functions with dummy
+/// values in place of columns.
 pub(crate) fn check_function_options(expr: &Expr, schema: &DFSchema) -> Result<()> {
     expr.apply(|part| {
         if is_lazy(part) {
@@ -111,7 +112,7 @@ fn harmless(function: &str, data_type: &DataType) -> Result<ScalarValue> {
     }
 }
 
-/// Creates every aggregate function, which is where they look at their constants.
+/// Creates the accumulator of every aggregate, which validates its constant arguments.
 pub(crate) fn check_aggregate_constants(plan: &LogicalPlan) -> Result<()> {
     let (props, planning) = (ExecutionProps::new(), PhysicalPlanningContext::default());
     plan.apply_with_subqueries(|node| {
@@ -132,10 +133,10 @@ pub(crate) fn check_aggregate_constants(plan: &LogicalPlan) -> Result<()> {
     .map(drop)
 }
 
-/// Functions that make a text as long as their second argument says.
+/// Functions whose second argument determines the length of the resulting string.
 pub(crate) const STRING_GENERATORS: &[&str] = &["lpad", "repeat", "rpad"];
 
-/// Refuses texts that are too long to be made, which would be tried while planning already.
+/// Rejects a call that would generate too long a string, before constant folding attempts it.
 pub(crate) fn check_generated_length(name: &str, args: &[Expr]) -> Result<()> {
     let [text, length, ..] = args else { return Ok(()) };
     let number = constant_value(length).filter(|value| value.data_type().is_integer());
@@ -170,8 +171,7 @@ enum Takes {
     Positive,
 }
 
-/// Refuses numbers of rows that no row has, where DataFusion would fail on the first one or answer
-/// with nulls.
+/// Validates a row offset or bucket count. DataFusion would fail on the first row, or return NULLs.
 pub(crate) fn check_row_count_argument(name: &str, args: &[Expr]) -> Result<()> {
     let Some((_, place, takes)) = ROW_COUNT_ARGUMENTS.iter().find(|(known, ..)| *known == name)
     else {

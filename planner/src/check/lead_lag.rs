@@ -1,4 +1,4 @@
-//! What LEAD and LAG return where there is no row.
+//! Validates the default argument of LEAD and LAG.
 
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
@@ -10,8 +10,8 @@ use sqlparser::tokenizer::Span;
 use super::constants::constant_value;
 use crate::error::{SqlError, SqlErrorCode, fail};
 
-/// Refuses a default that is none of the values of its column: DataFusion casts it when it meets
-/// the first row without another, and cuts off what does not fit.
+/// Rejects a default that the value's type cannot represent. DataFusion would cast it only when it
+/// is first needed, and would truncate it.
 ///
 /// # Errors
 /// `Type`

@@ -1,4 +1,4 @@
-//! Checks of types, constants and limits.
+//! Checks that reject a query at planning time: of its types, its constants and its size.
 
 pub(crate) mod constants;
 mod lead_lag;

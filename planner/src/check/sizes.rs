@@ -169,9 +169,6 @@ fn checked(
 
 /// Puts a size check around each large string constant that an optimized plan selects, because it
 /// is repeated for every row of a batch.
-///
-/// # Errors
-/// None of its own.
 pub(crate) fn with_checked_constants(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_large = |expr: &Expr| matches!(expr, Expr::Literal(value, _) if value.data_type().is_string() && value.size() > LARGE_BYTES);
     if !has_expression(&plan, is_large)? {

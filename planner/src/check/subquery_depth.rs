@@ -1,7 +1,7 @@
-//! A limit on subqueries that are nested in the expressions of other subqueries.
+//! Limits the nesting of subqueries within the expressions of other subqueries.
 //!
-//! DataFusion's check of a plan visits each subquery twice, so its time doubles with every level.
-//! NOT IN and ALL multiply that: they are rewritten to several tests of the same subquery.
+//! DataFusion's plan check visits each subquery twice, so its time doubles with every level. NOT IN
+//! and ALL multiply that, because they are rewritten to several tests of the same subquery.
 
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result;

@@ -1,4 +1,4 @@
-//! What must hold of the types and constants of a bound plan, and what binding does not look at.
+//! Type checks that DataFusion omits, or performs only while rows are processed.
 
 use std::sync::Arc;
 
@@ -27,20 +27,21 @@ use crate::error::{SqlError, SqlErrorCode, fail, span_from};
 use crate::inspect::comparison::compares;
 use crate::options::options;
 
-/// Checks the types of a plan that is not coerced yet.
+/// Checks the types of a plan before coercion.
 ///
 /// # Errors
-/// The first type that does not fit.
+/// The first type error.
 pub(crate) fn check_types(plan: &LogicalPlan) -> Result<()> {
     each_expression(plan, |expr, schema| {
         expr.apply(|part| check_expression(part, schema)).map(drop)
     })
 }
 
-/// Computes the constants of a coerced plan, so that what would fail on every row fails now.
+/// Evaluates the constants of a coerced plan, so that an expression that would fail on every row
+/// fails now.
 ///
 /// # Errors
-/// The first constant that cannot be computed.
+/// The first constant that cannot be evaluated.
 pub(crate) fn check_constants(plan: &LogicalPlan) -> Result<()> {
     // Without a start time nothing folds the current time into a constant.
     let context = OptimizerContext::new_with_config_options(Arc::new(options()))
@@ -159,7 +160,7 @@ fn check_cast(expr: &Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     Ok(())
 }
 
-/// Tells whether rows can be cast: none has more fields than the other.
+/// Tells whether the ROW types within two types have the same numbers of fields.
 pub(crate) fn same_shape(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Struct(from), DataType::Struct(to)) => {
@@ -177,7 +178,7 @@ pub(crate) fn same_shape(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Tells whether a number is to become a time: it does not say since when it counts, nor what.
+/// Tells whether a cast converts a number to a time, which leaves its unit and epoch unspecified.
 pub(crate) fn is_ambiguous_cast(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Struct(from), DataType::Struct(to)) => from
@@ -195,11 +196,11 @@ pub(crate) fn is_ambiguous_cast(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Refuses texts beside other values in the queries of a set operation: DataFusion turns one into
-/// the other.
+/// Rejects a set operation that mixes strings with other types in one column. DataFusion would
+/// convert one to the other.
 ///
 /// # Errors
-/// `Type`, where the columns differ first.
+/// `Type`, for the first such column.
 pub(crate) fn check_set_operation_columns(operation: &str, queries: &[&LogicalPlan]) -> Result<()> {
     let Some((first, others)) = queries.split_first() else { return Ok(()) };
     for other in others {

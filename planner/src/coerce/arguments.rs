@@ -1,9 +1,8 @@
-//! Arguments of functions: constants computed before anything asks for types, decimals with room for
-//! what becomes of them.
+//! Coerces function arguments that determine the type of the result.
 //!
-//! What ROUND(DECIMAL, n) returns depends on n, once it is a literal. A literal that coercion has
-//! put into a cast is none until the plan is optimised, and a column would be described as another
-//! type than its rows have.
+//! The type of `ROUND(decimal, n)` depends on `n` if that is a literal. Coercion may wrap the
+//! literal in a cast, which only the optimizer folds. The column's declared type would then differ
+//! from the type of its values.
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::common::DFSchema;
@@ -13,8 +12,8 @@ use datafusion::logical_expr::{Cast, Expr, ExprSchemable};
 
 use crate::check::constants::constant_value;
 
-/// Computes the arguments of a call that are constants. What fails stays as it is, and is complained
-/// about where that is known not to be in a branch that is never taken.
+/// Folds the constant arguments of a call. An argument that fails is kept, and is reported later if
+/// it is not in a branch that may be skipped.
 pub(crate) fn fold_constant_arguments(mut expr: Expr) -> Transformed<Expr> {
     let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
     let mut changed = false;
@@ -29,8 +28,8 @@ pub(crate) fn fold_constant_arguments(mut expr: Expr) -> Transformed<Expr> {
     if changed { Transformed::yes(expr) } else { Transformed::no(expr) }
 }
 
-/// Gives the decimal that is rounded to a whole number another digit: CEIL(99.5) has three of them,
-/// and DataFusion's result is of the type of its argument.
+/// Adds one digit to the decimal argument of CEIL and FLOOR. `CEIL(99.5)` needs three integer
+/// digits, and DataFusion gives the result the type of the argument.
 pub(crate) fn widen_rounded_decimals(
     mut expr: Expr,
     schema: &DFSchema,

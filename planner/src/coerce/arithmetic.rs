@@ -1,8 +1,12 @@
-//! Arithmetic that does not fit its type is an error.
+//! Replaces arithmetic operators with functions that fail on overflow.
 //!
-//! DataFusion's operators wrap around, and what tells them not to is not shipped. In their place
-//! come functions of the engine. One walk from the leaves up hands types along, since asking each
-//! level of a long sum for its type would be quadratic.
+//! ```text
+//! a + b    =>    checked_add(a, b)
+//! ```
+//!
+//! DataFusion's operators wrap around, and their option to fail instead is lost when a plan is sent
+//! to a worker. One bottom-up traversal carries the types along, because asking each level of a
+//! long sum for its type would take quadratic time.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -24,11 +28,10 @@ use crate::settings::Overflow;
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
 
-/// Puts functions that fail where a result does not fit in the place of operators, in a plan whose
-/// types are coerced. Whole numbers may be left to wrap around.
+/// Adds overflow checks to a coerced plan. With [`Overflow::Wrap`], integers are left unchecked.
 ///
 /// # Errors
-/// Expressions that have no type.
+/// If the type of an expression cannot be derived.
 pub(crate) fn check_overflow(
     plan: LogicalPlan,
     functions: &Registry,
@@ -43,10 +46,7 @@ pub(crate) fn check_overflow(
     Ok(rewritten.data)
 }
 
-/// Writes a node's functions as the operators that they stand for.
-///
-/// # Errors
-/// None of its own.
+/// Turns the checked functions in a node back into operators, for EXPLAIN.
 pub(crate) fn restore_operators(plan: LogicalPlan) -> Result<LogicalPlan> {
     let written = plan.map_expressions(|expr| {
         expr.rewrite_up(|expr| {

@@ -1,11 +1,13 @@
-//! Common types of what stands side by side: what is compared, the alternatives of one value, the
-//! elements of an array, the keys of a join, the columns of a UNION.
+//! Finds common types for comparison operands, CASE results, array elements, join keys and VALUES.
 //!
-//! Where DataFusion has another opinion it is given values that agree already. A DECIMAL beside a
-//! DOUBLE is a DOUBLE, as in Flink: DataFusion turns the DOUBLE into a decimal of 15 places, which
-//! loses the small ones and refuses the large ones. A DATE is a TIMESTAMP of as many digits as the
-//! one beside it, and not one of nanoseconds, which ends in 2262. And ROWs go together by position,
-//! as in SQL, with the names of the first; DataFusion has them go together by name.
+//! The operands are cast before DataFusion sees them, wherever its choice would differ:
+//!
+//! - DECIMAL with DOUBLE is DOUBLE, as in Flink. DataFusion chooses a decimal with 15 fractional
+//!   digits, which loses small values and rejects large ones.
+//! - DATE with TIMESTAMP takes the precision of the TIMESTAMP. DataFusion chooses nanoseconds,
+//!   whose range ends in 2262.
+//! - The fields of ROWs match by position, as in SQL, and take the names of the first ROW.
+//!   DataFusion matches them by name.
 
 use std::sync::Arc;
 
@@ -30,7 +32,7 @@ use crate::inspect::free_name;
 /// Functions whose arguments need no common type.
 const TYPES_OF_THEIR_OWN: &[&str] = &["concat", "concat_ws", "named_struct", "struct"];
 
-/// Returns the types to give to what stands side by side, where DataFusion should not find them.
+/// Returns the type for each of several operands, or `None` if DataFusion's coercion is right.
 pub(crate) fn unified_types(types: &[DataType]) -> Option<Vec<DataType>> {
     let has = |is: fn(&DataType) -> bool| types.iter().any(is);
     let has_doubles = has(DataType::is_floating) && has(DataType::is_decimal);
@@ -80,7 +82,7 @@ fn case_result_types(types: &[DataType]) -> Option<Vec<DataType>> {
     common.map(|common| vec![common; types.len()]).or(agreed)
 }
 
-/// Returns how many digits whole numbers and decimals of a type have before and after the point.
+/// Returns the number of digits before and after the decimal point of an integer or decimal type.
 pub(crate) fn digits(data_type: &DataType) -> Option<(u8, u8)> {
     match data_type {
         DataType::Decimal128(precision, scale) => {
@@ -96,10 +98,10 @@ pub(crate) fn digits(data_type: &DataType) -> Option<(u8, u8)> {
     }
 }
 
-/// Gives the columns of a VALUES, and the keys of a join, types that go together.
+/// Unifies the types of each pair of join keys, and of each column of VALUES.
 ///
 /// # Errors
-/// Plans that are wrong otherwise.
+/// If the plan is invalid.
 pub(crate) fn unify_key_and_values_types(
     plan: LogicalPlan,
     functions: &Registry,
@@ -111,10 +113,10 @@ pub(crate) fn unify_key_and_values_types(
     }
 }
 
-/// Gives the parts of an expression that get a common type ones that go together.
+/// Unifies the types of the operands of an expression that need a common type.
 ///
 /// # Errors
-/// Types that no value has.
+/// If the target type has no scalar representation.
 pub(crate) fn unify_operand_types(
     mut expr: Expr,
     schema: &DFSchema,
@@ -193,7 +195,7 @@ fn unify(
     functions: &Registry,
 ) -> Result<bool> {
     let types = group.iter().map(|expr| expr.get_type(schema)).collect::<Result<Vec<_>>>();
-    // What has no type is complained about elsewhere.
+    // A type error is reported by a later check.
     let Ok(types) = types else { return Ok(false) };
     let Some(agreed) = common(&types) else { return Ok(false) };
     for ((expr, from), to) in group.into_iter().zip(&types).zip(&agreed) {
@@ -202,10 +204,10 @@ fn unify(
     Ok(true)
 }
 
-/// Casts an expression, where it is not of the type.
+/// Casts an expression, unless it already has the type.
 ///
 /// # Errors
-/// Types that no value has.
+/// If the target type has no scalar representation.
 pub(crate) fn converted(
     expr: Expr,
     from: &DataType,

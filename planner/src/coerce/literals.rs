@@ -1,6 +1,5 @@
-//! Whole numbers that are written down: INT where they fit, as in Flink.
-//!
-//! DataFusion has each as BIGINT.
+//! Types integer literals as INT if they fit, as Flink does. DataFusion types all of them as
+//! BIGINT.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -13,10 +12,10 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuil
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 
-/// Gives the literals of a bound plan the types that they have in Flink.
+/// Narrows the integer literals of a bound plan.
 ///
 /// # Errors
-/// Rows of VALUES whose types have nothing in common.
+/// If the rows of VALUES have no common type.
 pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> {
     let typed = plan.rewrite_up(|node| match node {
         // Numbers of rows are looked at as they are.

@@ -1,14 +1,14 @@
-//! Keys of maps, given the type that the map's keys have.
+//! Casts a literal map key to the map's key type.
 //!
-//! DataFusion leaves a key as it is written, and then fails to compare it with keys of another
-//! type, be it only another representation of text.
+//! DataFusion leaves the key as written, and then fails to compare it with keys of another type,
+//! even if that is only another string representation.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, ExprSchemable};
 
-/// Rewrites `map['key']`, also where more follows: `map['key'].field`.
+/// Rewrites `map['key']`, including within longer paths such as `map['key'].field`.
 pub(crate) fn cast_map_keys(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let Expr::ScalarFunction(call) = &mut expr else { return Transformed::no(expr) };
     let Some((base, names)) = call.args.split_first_mut() else {

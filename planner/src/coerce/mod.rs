@@ -1,4 +1,6 @@
-//! Type coercion.
+//! Type coercion rules, for the cases in which DataFusion's types or casts differ from Flink's.
+//!
+//! [`crate::analyzer`] runs some of them before DataFusion's own coercion and some after it.
 
 pub(crate) mod arguments;
 pub(crate) mod arithmetic;

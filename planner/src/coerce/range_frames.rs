@@ -1,8 +1,8 @@
-//! What OVER sorts by, and how far its frames reach.
+//! Coerces the sort key and the offsets of RANGE frames.
 //!
-//! DataFusion computes the ends of a RANGE in the type of what it is sorted by; an end that leaves
-//! the type is the partition's, and takes in the rows whose value is NULL. So a RANGE with
-//! distances sorts by numbers of a type that holds its ends too.
+//! DataFusion computes the bounds of a RANGE in the type of the sort key. A bound that overflows
+//! this type becomes the partition's bound, which includes the rows whose key is NULL. So a RANGE
+//! with offsets sorts by a type that is wide enough for its bounds.
 
 use std::sync::Arc;
 
@@ -30,11 +30,11 @@ use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 use crate::normalize::equality::Equality;
 use crate::stream::unaliased;
 
-/// Rewrites the calls of a node of window functions, in a plan whose types are not coerced yet.
+/// Rewrites the calls of a window node before coercion.
 ///
 /// # Errors
-/// `Type`, where a frame's distances are none of what it is sorted by; `Unsupported`, where rows
-/// or arrays of intervals are compared.
+/// `Type` if an offset does not match the sort key. `Unsupported` if rows or arrays that contain
+/// intervals are compared.
 pub(crate) fn coerce_range_frames(
     plan: LogicalPlan,
     equality: &Equality,

@@ -1,4 +1,4 @@
-//! Casts of rows: by position, as in SQL. DataFusion casts them by the names of their fields.
+//! Casts ROWs by field position, as SQL requires. DataFusion casts them by field name.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
@@ -8,10 +8,10 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable};
 use rainstorm_engine::function::{RENAME_FIELDS, Registry, TO_COARSER, gets_coarser, renamed};
 
-/// Names the fields of what is cast to rows as the wanted type has them.
+/// Renames the fields of a cast's operand to those of the target type.
 ///
 /// # Errors
-/// Expressions that have no type.
+/// If the type of an expression cannot be derived.
 pub(crate) fn cast_rows_by_position(
     expr: Expr,
     schema: &DFSchema,
@@ -30,10 +30,10 @@ pub(crate) fn cast_rows_by_position(
     }
 }
 
-/// Casts an expression of one type to another, rows in it by position; times get coarser downwards.
+/// Casts an expression, matching the fields of ROWs by position and rounding times down.
 ///
 /// # Errors
-/// Types that no value has.
+/// If the target type has no scalar representation.
 pub(crate) fn cast_by_position(
     expr: Expr,
     from: &DataType,
@@ -48,10 +48,10 @@ pub(crate) fn cast_by_position(
     Ok(Expr::Cast(Cast::new(Box::new(expr), to.clone())))
 }
 
-/// Names the fields of an expression of one type as another type has them.
+/// Gives the ROW fields of an expression the names that they have in `to`.
 ///
 /// # Errors
-/// Types that no value has.
+/// If the target type has no scalar representation.
 pub(crate) fn rename_fields(
     expr: Expr,
     from: &DataType,

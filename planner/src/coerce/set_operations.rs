@@ -1,8 +1,8 @@
-//! UNION, INTERSECT and EXCEPT.
+//! Coerces UNION, INTERSECT and EXCEPT.
 //!
-//! DataFusion joins the sides of the latter on all their columns, where nulls are equal. Such a
-//! join keeps or drops all copies of a row and gives it the left side's types. A UNION has its first
-//! query's types until they are coerced, which what stands above would take for the whole's.
+//! DataFusion plans INTERSECT and EXCEPT as joins on all columns, with NULLs equal. Such a join has
+//! the types of its left side, and it keeps or drops all duplicates of a row together. A UNION has
+//! the types of its first input until coercion, which would mislead the nodes above it.
 
 use std::sync::Arc;
 
@@ -36,10 +36,10 @@ fn word(join: &Join) -> Option<&'static str> {
     }
 }
 
-/// Gives the queries of a UNION, INTERSECT or EXCEPT the types that their UNION has.
+/// Casts all inputs of a set operation to their common types.
 ///
 /// # Errors
-/// Columns that have no common type, or a type whose values are not compared.
+/// If columns have no common type, or have a type that cannot be compared.
 pub(crate) fn unify_set_operation_types(
     plan: LogicalPlan,
     functions: &Registry,
@@ -157,11 +157,8 @@ fn with_types(side: LogicalPlan, types: &[DataType], functions: &Registry) -> Re
     Projection::try_new(columns, Arc::new(side)).map(LogicalPlan::Projection)
 }
 
-/// Makes INTERSECT ALL and EXCEPT ALL count the copies of a row: the first copy
-/// on one side goes with the first on the other.
-///
-/// # Errors
-/// None of its own.
+/// Makes INTERSECT ALL and EXCEPT ALL count duplicates. The n-th copy of a row on one side matches
+/// the n-th copy on the other.
 pub(crate) fn number_duplicate_rows(
     plan: LogicalPlan,
     functions: &Registry,

@@ -1,9 +1,8 @@
-//! Timestamps and lengths of time that become texts, by a cast that is written or one that a text
-//! function needs.
+//! Makes explicit and implicit casts of timestamps and durations to strings use Flink's format.
 //!
-//! DataFusion writes timestamps with a `T`, and with as many digits as the value has; Flink with a
-//! space, and with as many as the type has. What lies between two of them it writes as ISO 8601
-//! does, and not as other intervals.
+//! DataFusion formats a timestamp with a `T` and with as many fractional digits as the value needs.
+//! Flink uses a space and the precision of the type. DataFusion also formats the difference of two
+//! timestamps in ISO 8601, unlike other intervals.
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::DFSchema;
@@ -15,17 +14,17 @@ use datafusion::logical_expr::{Cast, Expr, ExprSchemable, ScalarUDF, TryCast};
 use rainstorm_engine::function::{INTERVAL_IN_DAYS, Registry, TIMESTAMP_TEXT};
 use std::sync::Arc;
 
-/// The functions that write them.
+/// The functions that format timestamps and durations.
 pub(crate) struct StringCasts {
     timestamp: Arc<ScalarUDF>,
     interval: Arc<ScalarUDF>,
 }
 
 impl StringCasts {
-    /// Finds the functions.
+    /// Looks up the functions.
     ///
     /// # Errors
-    /// Where the registry lacks them.
+    /// If the registry lacks one of them.
     pub(crate) fn new(functions: &Registry) -> Result<Self> {
         let (timestamp, interval) =
             (functions.udf(TIMESTAMP_TEXT)?, functions.udf(INTERVAL_IN_DAYS)?);

@@ -1,8 +1,8 @@
-//! Casts of times to fewer digits, which go down, and comparisons of times with more digits.
+//! Makes casts to a lower time precision round down, and keeps comparisons of times exact.
 //!
-//! Arrow cuts digits off, which goes up before 1970. And DataFusion compares a column of
-//! milliseconds with a literal of microseconds by cutting the literal: `ts < '….000500'` would
-//! leave out the millisecond that is less.
+//! Arrow truncates towards zero, which rounds up before 1970. DataFusion compares a millisecond
+//! column with a microsecond literal by truncating the literal, so `ts < '….000500'` would wrongly
+//! exclude the millisecond just below it.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use rainstorm_engine::function::gets_coarser;
 use crate::check::constants::constant_value;
 use crate::inspect::comparison::compared;
 
-/// Puts the function that goes down in the place of casts that make times coarser, and of those
-/// that DataFusion would turn around.
+/// Replaces casts that lower the precision, and casts that DataFusion would move to the other side
+/// of a comparison, with a function that rounds down.
 pub(crate) fn floor_time_casts(
     mut expr: Expr,
     schema: &DFSchema,

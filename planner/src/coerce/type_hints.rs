@@ -1,7 +1,7 @@
-//! Long chains of operators, typed in time that grows with their length.
+//! Keeps type derivation linear in the length of an operator chain.
 //!
-//! DataFusion derives the type of an operation from those of its operands, down to the columns,
-//! and does so again at each operation above. A cast has its type written on it.
+//! DataFusion derives the type of an operation from its operands, down to the columns, and repeats
+//! that at each operation above. A cast records its type, so it stops the descent.
 
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::Transformed;
@@ -11,18 +11,17 @@ use rainstorm_engine::function::LINK;
 /// So many operations are below one that is cast to its own type.
 const DEPTH_MAX: usize = 32;
 
-/// Casts an operation or a link to its own type where there are many below it. The optimiser drops such
-/// casts.
+/// Wraps a deep operation or a link in a cast to its own type. The optimizer removes such casts.
 pub(crate) fn annotate_deep_chains(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     if depth(&expr) < DEPTH_MAX && !is_link(&expr) {
         return Transformed::no(expr);
     }
-    // What has no type is complained about elsewhere.
+    // A type error is reported by a later check.
     let Ok(data_type) = expr.get_type(schema) else { return Transformed::no(expr) };
     Transformed::yes(Expr::Cast(Cast::new(Box::new(expr), data_type)))
 }
 
-/// Tells whether an expression stands for a chain of operations that is named apart.
+/// Tells whether an expression is a link: a wrapper that gives part of a long chain its own name.
 pub(crate) fn is_link(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.func.name() == LINK)
 }

@@ -1,7 +1,8 @@
-//! Sums that not every group shows.
+//! Delays the overflow check of a SUM until its value is used.
 //!
-//! A sum fails where it does not fit its type and is emitted. HAVING leaves groups out, and CASE takes
-//! one arm of several: below them, sums are as wide as they are held, and get their type above.
+//! A sum fails if it is emitted and does not fit its type. But HAVING drops some groups, and CASE
+//! evaluates only one branch. Below them the sum keeps its wide accumulator type, and it is cast
+//! above.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -14,10 +15,7 @@ use rainstorm_engine::function::{Registry, WIDE_SUM};
 
 use crate::visit::Rewrite;
 
-/// Rewrites a filter or projection that stands on an aggregation.
-///
-/// # Errors
-/// None of its own.
+/// Rewrites a filter or a conditional projection directly above an aggregation.
 pub(crate) fn widen_conditional_sums(
     plan: LogicalPlan,
     functions: &Registry,

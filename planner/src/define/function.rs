@@ -1,4 +1,4 @@
-//! CREATE FUNCTION … RETURN.
+//! Validates CREATE FUNCTION … RETURN and builds its definition.
 
 use arrow::compute::can_cast_types;
 use arrow::datatypes::{DataType, Field, Schema};

@@ -1,4 +1,4 @@
-//! CREATE and DROP.
+//! Applies CREATE and DROP to a session's catalogs.
 
 mod function;
 mod table;
@@ -15,13 +15,13 @@ use crate::session::{QueryContext, Session};
 use crate::statement::{CreateFunction, CreateMode, CreateTable, CreateView, Drop, ObjectKind};
 use rainstorm_engine::function::Registry;
 
-/// Changes a session's catalog. Each call returns what was done, for people.
+/// Executes CREATE statements. Each method returns a confirmation for the user.
 pub(crate) struct Definer<'a> {
     pub(crate) functions: &'a Registry,
     /// Directory that relative paths are resolved against.
     pub(crate) base_directory: &'a str,
-    /// Whether what refers to other things is checked; not when a catalog is read back, since a
-    /// view may have outlived its tables.
+    /// Whether references to other objects are validated. They are not when a stored catalog is
+    /// loaded, because a view may have outlived its tables.
     pub(crate) checked: bool,
 }
 

@@ -1,4 +1,4 @@
-//! CREATE TABLE.
+//! Validates CREATE TABLE and builds its definition.
 
 use std::collections::BTreeMap;
 

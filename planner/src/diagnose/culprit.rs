@@ -1,8 +1,8 @@
-//! Which expression of a query is wrong, found by trying them one by one.
+//! Finds the expression that causes an error, by planning each expression separately.
 //!
-//! DataFusion says what is wrong, but seldom where. The least expression that fails when it is
-//! selected by itself from the same tables is the culprit. This runs only for queries that have
-//! failed already.
+//! DataFusion rarely reports a position. The culprit is the smallest expression that fails when it
+//! is selected alone from the same tables. The search runs only for queries that have already
+//! failed.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,7 @@
-//! Where in a query stands what a message is about.
+//! Finds the position of the literal, call or clause that an error message names.
+//!
+//! This is a heuristic for errors that have no position. It searches the message for SQL keywords,
+//! so rewording a message can move the position that is reported.
 
 use std::ops::ControlFlow;
 

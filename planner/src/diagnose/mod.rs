@@ -1,4 +1,4 @@
-//! DataFusion's errors as complaints about SQL.
+//! Converts DataFusion's errors to [`SqlError`]s, with messages in SQL terms and with positions.
 
 mod culprit;
 mod locate;
@@ -17,14 +17,13 @@ use crate::check::over_limit::OverLimit;
 use crate::error::{SqlError, SqlErrors, ViewError, span_from};
 use crate::session::QueryContext;
 
-/// Turns an error of binding into complaints. What has no place of its own is placed at
-/// `fallback`.
+/// Converts an error. Errors without a position get `fallback`.
 pub(crate) fn from_datafusion(error: &DataFusionError, fallback: Span) -> SqlErrors {
     sorted(collected(error).into_iter().map(|error| error.or_at(fallback)).collect())
 }
 
-/// Turns an error of binding an expression into complaints. What has no place of its own is
-/// placed at the text, call or operator that it names, if there is only one of these.
+/// Converts an error in `node`. An error without a position points at the literal, call, operator
+/// or clause that its message names.
 pub(crate) fn from_datafusion_in<T: Visit + Spanned>(
     error: &DataFusionError,
     node: &T,
@@ -32,8 +31,8 @@ pub(crate) fn from_datafusion_in<T: Visit + Spanned>(
     sorted(collected(error).into_iter().map(|error| placed(error, node)).collect())
 }
 
-/// Turns an error of planning a query into complaints. What has no place of its own is placed at
-/// the expression that is found to be wrong, else at what it names.
+/// Converts an error in a query. An error without a position points at the expression that fails by
+/// itself, or else at the construct that its message names.
 pub(crate) fn from_datafusion_in_query(
     error: &DataFusionError,
     context: QueryContext<'_>,

@@ -1,4 +1,4 @@
-//! What is said about wrong SQL, and where.
+//! The messages and positions of errors in invalid SQL.
 
 use std::fmt::Write as _;
 use std::sync::Arc;

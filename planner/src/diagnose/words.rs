@@ -1,4 +1,4 @@
-//! DataFusion's messages in SQL's words.
+//! Chooses the code, message and hint for each kind of DataFusion error.
 
 use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;

@@ -1,4 +1,4 @@
-//! EXPLAIN: a job graph as text.
+//! Formats logical plans and job graphs for EXPLAIN.
 
 use std::fmt::Write as _;
 
@@ -20,7 +20,7 @@ use crate::visit::Rewrite;
 /// What only sources and sinks have: in between, every change has its before.
 const UPSERTS: &str = "upserts";
 
-/// Writes a logical plan as DataFusion does, but with SQL's names of types and plain literals.
+/// Formats a logical plan as DataFusion does, but with SQL type names and plain literals.
 pub(crate) fn plan_text(plan: &LogicalPlan) -> String {
     in_sql(&written(plan).display_indent().to_string())
 }
@@ -31,8 +31,7 @@ fn written(plan: &LogicalPlan) -> LogicalPlan {
     written.map_or_else(|_| plan.clone(), |written| written.data)
 }
 
-/// Writes a logical plan with what is known of the rows of each node, where that is more than that
-/// they are appended.
+/// Formats a logical plan with the stream properties of each node. Default properties are omitted.
 pub(crate) fn stream_plan_text(root: &Derived<'_>) -> String {
     let mut lines = Vec::new();
     describe(root, 0, &mut lines);
@@ -101,13 +100,13 @@ fn in_sql(text: &str) -> String {
         .replace(named, "count(*)")
 }
 
-/// Writes a graph stage by stage: source, operators, sink, then where rows go.
+/// Formats a job graph stage by stage: the source, the operators, the sink and the outgoing edges.
 pub(crate) fn graph_text(graph: &JobGraph) -> String {
     annotated_graph(graph, &|_| Vec::new())
 }
 
-/// Writes a graph as EXPLAIN does, with notes on each stage: the first is about the whole of it, the others
-/// stand below its source, operators and sink.
+/// Formats a job graph as EXPLAIN does, with notes for each stage. The first note describes the
+/// whole stage. The others appear below its source, its operators and its sink, in that order.
 pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) -> String {
     let mut text = String::new();
     for stage in &graph.stages {

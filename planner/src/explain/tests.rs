@@ -1,4 +1,4 @@
-//! Job graphs of whole scripts.
+//! Snapshots of EXPLAIN for whole scripts.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

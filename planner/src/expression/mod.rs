@@ -1,4 +1,4 @@
-//! Expressions bound on their own: computed columns, watermarks and bodies of functions.
+//! Type-checks standalone expressions: computed columns, watermarks and function bodies.
 
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::DFSchema;
@@ -12,11 +12,10 @@ use crate::diagnose::from_datafusion_in;
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::session::QueryContext;
 
-/// Returns the type of an expression over columns, and whether it may be null: those that a query
-/// gives it, where its parts have been given common types.
+/// Returns the type and nullability that a query would give to an expression over `schema`.
 ///
 /// # Errors
-/// The first type error, or that it is not an expression of one row.
+/// The first type error, or an error if the expression has an aggregate, OVER or a subquery.
 pub(crate) fn expression_type(
     context: QueryContext<'_>,
     expr: &Expr,

@@ -1,3 +1,5 @@
+//! The types of standalone expressions.
+
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, TimestampMillisecondArray};

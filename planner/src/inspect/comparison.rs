@@ -1,9 +1,9 @@
-//! Which parts of an expression are compared with each other.
+//! Finds the operands that an expression compares with each other.
 
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Case, Expr, Operator};
 
-/// Tells whether an operator compares values in the order of their type.
+/// Tells whether an operator is one of the six ordinary comparisons.
 pub(crate) fn compares(op: Operator) -> bool {
     matches!(
         op,
@@ -16,7 +16,7 @@ pub(crate) fn compares(op: Operator) -> bool {
     )
 }
 
-/// Returns the parts of an expression that are compared with each other.
+/// Returns the operands that a comparison, BETWEEN, IN list or simple CASE compares.
 pub(crate) fn compared(expr: &mut Expr) -> Vec<&mut Expr> {
     match expr {
         Expr::BinaryExpr(BinaryExpr { left, op, right })

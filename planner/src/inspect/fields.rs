@@ -1,4 +1,4 @@
-//! The columns and the fields of rows that expressions use.
+//! Finds the columns and nested fields that expressions read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 
-/// Reads a column, or a field of a field … of a struct column, as its path of names.
+/// Returns the path of names if an expression is a column or a nested field of a column.
 pub(crate) fn leaf(expr: &Expr) -> Option<Vec<String>> {
     match expr {
         Expr::Column(column) => Some(vec![column.name.clone()]),
@@ -58,7 +58,7 @@ impl Used {
     }
 }
 
-/// Narrows a table's columns to those that expressions use, structs to the fields used.
+/// Prunes a schema to the columns and nested fields that the expressions read.
 pub(crate) fn narrowed<'a>(
     schema: &SchemaRef,
     exprs: impl IntoIterator<Item = &'a Expr>,

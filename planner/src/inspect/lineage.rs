@@ -1,4 +1,4 @@
-//! Measures of a column that follow from the expressions that compute it, through a whole plan.
+//! Computes a measure of a column, such as its size, from the expressions that define it in a plan.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -6,15 +6,15 @@ use std::collections::HashMap;
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-/// A measure of expressions. The default is that of a table's column.
+/// A measure of expressions. The default value is the measure of a table's column.
 pub(crate) trait Measure: Copy + Default {
     /// Measures the expression that computes a column, given the measures of the columns in it.
     fn of_definition(expr: &Expr, column: &dyn Fn(&Column) -> Self) -> Self;
 
-    /// Returns the measure of a column that is either of two, as in a UNION.
+    /// Combines the measures of two alternative definitions of a column, as in a UNION.
     fn either(self, other: Self) -> Self;
 
-    /// Tells whether the measure carries over from the input of a node.
+    /// Tells whether the measure propagates through a node.
     fn passes(_node: &LogicalPlan) -> bool {
         true
     }

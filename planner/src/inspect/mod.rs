@@ -1,4 +1,4 @@
-//! What is known of tables and functions beyond their types.
+//! Read-only questions about tables and expressions that several phases of the planner ask.
 
 pub(crate) mod comparison;
 mod fields;
@@ -21,10 +21,10 @@ use crate::catalog::TableDefinition;
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::types::declared_length;
 
-/// Tells what a table's connector can do.
+/// Returns the capabilities of a table's connector.
 ///
 /// # Errors
-/// `InvalidOption` where the connector refuses the table's options.
+/// `InvalidOption` if the connector rejects the table's options.
 pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
     connector::describe(&table.connector, &table.connector_options()).map_err(|error| {
         let message = format!("table '{}': {error}", table.name);
@@ -32,26 +32,25 @@ pub(crate) fn describe(table: &TableDefinition) -> Result<ConnectorInfo> {
     })
 }
 
-/// Tells whether a table's source applies a condition over its columns itself.
+/// Tells whether a predicate can be pushed down into a table's source.
 pub(crate) fn enforces(table: &TableDefinition, condition: &Expr) -> bool {
     connector::enforces(&table.connector, &table.connector_options(), condition)
 }
 
-/// Tells whether a table does something by the watermark of the rows that are written into it.
+/// Tells whether a table's sink needs the watermark of its input.
 pub(crate) fn awaits_watermark(table: &TableDefinition) -> bool {
     connector::awaits_watermark(&table.connector, &table.options)
 }
 
-/// Tells whether rows of one table may be rows of another: tables are declared more than once, and
-/// one may be a part of the other.
+/// Tells whether two tables may share rows. The same files can be declared twice, and one table can
+/// be a part of another.
 pub(crate) fn overlap(one: &TableDefinition, other: &TableDefinition) -> bool {
     let by_place = one.connector == other.connector
         && connector::overlap(&one.connector, &one.options, &other.options);
     by_place || one == other
 }
 
-/// Returns a table's options for reading it; where its rows are generated, with the lengths that
-/// types have.
+/// Returns the options for reading a table. For `datagen` they include the declared column lengths.
 pub(crate) fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
     let mut options = table.options.clone();
     if table.connector == "datagen" {

@@ -1,4 +1,4 @@
-//! Names for the columns that the planner adds to a plan.
+//! Unique names for the columns that the planner adds to a plan.
 
 use datafusion::common::DFSchema;
 
@@ -11,9 +11,9 @@ pub(crate) fn free_name(name: String, is_taken: impl Fn(&str) -> bool) -> String
     numbered.find(|tried| !is_taken(tried)).unwrap_or(name)
 }
 
-/// Returns the name for an internal column that stands beside the columns of these schemas.
+/// Returns a name for an internal column that differs from all columns of these schemas.
 ///
-/// Operator ids contain column names, so the name changes only if one of these columns has it.
+/// Operator ids depend on column names, so the name changes only if there is a conflict.
 pub(crate) fn internal_name(name: impl Into<String>, beside: &[&DFSchema]) -> String {
     free_name(name.into(), |name| beside.iter().any(|it| it.has_column_with_unqualified_name(name)))
 }

@@ -1,5 +1,6 @@
-//! Whether rows are together where an operator needs them to be: a check of the whole graph, which
-//! knows nothing of how lowering came to it.
+//! Verifies that the input of every operator is partitioned as the operator requires.
+//!
+//! The check reads only the finished graph, so it is independent of the lowering that it verifies.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use rainstorm_engine::graph::{
     SinkTarget, Stage,
 };
 
-/// Which of a stage's rows are in the same subtask.
+/// Which rows of a stage are in the same subtask.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Colocation {
     /// All: there is one subtask.
@@ -47,10 +48,10 @@ impl Colocation {
     }
 }
 
-/// Checks that rows which belong together are.
+/// Checks the partitioning of a whole graph.
 ///
 /// # Errors
-/// An internal one: lowering has gone wrong.
+/// An internal error, which indicates a bug in lowering.
 pub(super) fn check(graph: &JobGraph) -> Result<()> {
     let mut leaving: Vec<Colocation> = Vec::with_capacity(graph.stages.len());
     for stage in &graph.stages {

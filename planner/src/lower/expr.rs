@@ -1,4 +1,4 @@
-//! Logical expressions to physical ones over a node's columns.
+//! Converts logical expressions to physical expressions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 
 use crate::rewrite::{Demand, guard_expression};
 
-/// Makes a physical expression over a logical schema.
+/// Converts an expression over a logical schema, and guards its fallible operands.
 pub(crate) fn physical(expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>> {
     guarded(expr, schema, Demand::Value)
 }

@@ -1,7 +1,6 @@
-//! Operators joined by streams, before they are cut into stages.
+//! The dataflow of operators, before it is cut into stages.
 //!
-//! Equal operators over equal inputs are one: what several queries compute alike is computed
-//! once.
+//! Equal operators over equal inputs are merged, so work that several queries share is done once.
 
 use std::sync::Arc;
 

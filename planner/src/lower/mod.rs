@@ -1,4 +1,7 @@
-//! From a rewritten plan to a job graph.
+//! Lowering: from optimized logical plans to a job graph.
+//!
+//! Each plan node adds operators to a [`Flow`] (see `node`). `stages` then cuts the flow into
+//! stages, and `distribution` verifies the result.
 
 mod distribution;
 mod expr;
@@ -34,36 +37,38 @@ use crate::stream::{
     WindowTable, derive, node_of, unaliased,
 };
 
-/// Lowers plans, one after the other, into one graph.
+/// Lowers one or more plans into a single job graph.
 pub(crate) struct Lowering<'a> {
     flow: Flow,
     sites: ScanSites,
-    /// The node of each source that has been made.
+    /// The flow node of each source that has been created.
     sources: BTreeMap<usize, FlowId>,
     settings: &'a JobSettings,
     parallelism: usize,
-    /// What is asked of the query that is lowered.
+    /// The kind of output that the current query must produce.
     results: Results,
-    /// How many lookup joins' tables what is lowered is part of.
+    /// The number of lookup tables that enclose the current node.
     lookups: usize,
-    /// What a hint above says, where that outlasts the job's time to live: who forgets a row cannot take it back there.
+    /// The TTL of an enclosing hint, if it exceeds the job's. Operators below the hint need it too,
+    /// because they cannot retract a row that has expired.
     longer_ttl: Option<Duration>,
     share: Coverage,
-    /// Whether all queries end.
+    /// Whether all queries are bounded.
     bounded: bool,
-    /// Whether a failure starts the job anew: a query in batch has no checkpoints.
+    /// Whether a failure restarts the job from the beginning. A batch query has no checkpoints.
     restarts: bool,
-    /// Where complaints without a place are shown.
+    /// The position for errors that have none.
     span: Span,
     warnings: Vec<String>,
 }
 
-/// What streams take of queries that end, which batch may answer, too.
+/// Which bounded queries the streaming engine accepts, given that the batch engine could run them
+/// too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Coverage {
-    /// What batch does not do better.
+    /// Only those that the batch engine does not run better.
     Preferred,
-    /// All that they can.
+    /// All that it supports.
     All,
 }
 
@@ -96,17 +101,17 @@ impl<'a> Lowering<'a> {
         })
     }
 
-    /// Takes only a share of what can be lowered.
+    /// Sets which bounded queries are accepted.
     pub(crate) fn taking(self, share: Coverage) -> Self {
         Self { share, ..self }
     }
 
-    /// Sets where the query stands that is lowered next.
+    /// Sets the position of the next query, for errors.
     pub(crate) fn at(&mut self, span: Span) {
         self.span = span;
     }
 
-    /// Cuts the flow into stages. Returns the graph, whether it ends, and what to warn of.
+    /// Cuts the flow into stages. Returns the graph, whether it is bounded, and the warnings.
     pub(crate) fn finish(self) -> Result<(JobGraph, bool, Vec<String>)> {
         let mut nodes = self.flow.into_nodes();
         stages::tidy(&mut nodes)?;

@@ -1,4 +1,5 @@
-//! What a logical node has become: columns of a flow's nodes, and windows not yet assigned.
+//! The result of lowering a logical node: flow nodes, a column mapping, and any window not yet
+//! assigned.
 
 use std::sync::Arc;
 

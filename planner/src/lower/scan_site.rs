@@ -1,8 +1,8 @@
-//! Reading tables: what is read, pushed into the source and prepared there.
+//! Scan sites: the columns to read from a table, and the predicates to push into its source.
 //!
-//! A site is a table with the filters, projections and the watermark right above it. Sites of
-//! one table, of the same options, that filter alike at the source are one source, which produces what any of them
-//! needs: two sources of one stream would have two watermarks and do the work twice.
+//! A site is a scan with the filters, projections and watermark directly above it. Sites with the
+//! same table, options and pushed-down predicates share one source, which produces the columns of
+//! all of them. Two sources would read the stream twice and have two watermarks.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! From a flow to stages: what can run in one task without queues is one stage.
+//! Cuts a flow into stages. Operators that can run in one task without queues form one stage.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! What several expressions compute alike is computed once.
+//! Common subexpression elimination for the expressions above a source.
 //!
-//! DataFusion's own rule would put a projection right above the table, which then has to pass
-//! whole structs; here the columns that are read are settled already.
+//! DataFusion's own rule would put a projection directly above the scan, which would then have to
+//! read whole structs. This runs after the columns and fields to read have been chosen.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -86,8 +86,8 @@ pub(super) fn extract(
 /// How many characters of a part name it.
 const PART_NAME_MAX: usize = 40;
 
-/// Names a part as it is written, or as it begins: messages and plans show the name where the part is
-/// read.
+/// Names a common subexpression after the start of its SQL text, because plans and messages show
+/// the name.
 pub(crate) fn part_name(part: &Expr, schema: &DFSchema) -> Result<String> {
     let part = physical(part, schema)?;
     let mut written = written_sql(&part, schema.as_arrow());

@@ -1,7 +1,11 @@
-//! Long chains: of `||`, AND and OR as trees, of intervals that are added to a time as one.
+//! Rebalances long chains of `||`, AND and OR, and merges chains of intervals and COALESCEs.
 //!
-//! Types and names of an operation are made of those of its operands, again at each level above: for a
-//! chain that is as deep as it is long, that is quadratic. So is what the optimiser compares of ORs.
+//! ```text
+//! ((a OR b) OR c) OR d    =>    (a OR b) OR (c OR d)
+//! ```
+//!
+//! DataFusion derives the type and name of an operation from its operands again at each level,
+//! which takes quadratic time for a left-deep chain. So does the optimizer's comparison of ORs.
 
 use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::tree_node::Transformed;
@@ -17,11 +21,8 @@ use crate::visit::Rewrite;
 /// How many operators a chain has that stays one.
 const LONG_CHAIN: usize = 32;
 
-/// Joins the operands of long chains in pairs, and these in pairs. Which are joined first makes no
-/// difference, and none is computed before another that stood before it.
-///
-/// # Errors
-/// None of its own.
+/// Turns long chains into balanced trees. The operators are associative, and the operands keep
+/// their order of evaluation.
 pub(crate) fn balance_chains(expr: Expr) -> Result<Transformed<Expr>> {
     expr.rewrite_down(|mut expr| {
         let Some(joined_by) = operator_of_long(&expr) else { return Ok(Transformed::no(expr)) };
@@ -40,7 +41,7 @@ pub(crate) fn balance_chains(expr: Expr) -> Result<Transformed<Expr>> {
     })
 }
 
-/// Joins operands by an operator: few as a chain, many in pairs and these in pairs.
+/// Combines operands with an operator: a few as a chain, and many as a balanced tree.
 pub(crate) fn balanced_tree(op: Operator, mut operands: Vec<Expr>) -> Expr {
     let join = |left, right| Expr::BinaryExpr(BinaryExpr::new(Box::new(left), op, Box::new(right)));
     while operands.len() > LONG_CHAIN {
@@ -56,8 +57,8 @@ pub(crate) fn balanced_tree(op: Operator, mut operands: Vec<Expr>) -> Expr {
     operands.into_iter().reduce(join).unwrap_or_default()
 }
 
-/// Adds up two intervals that are added to a timestamp one after the other, where the calendar makes
-/// no difference: months have no fixed length.
+/// Rewrites `ts + a + b` to add a single interval, unless `a` or `b` has months, whose length
+/// varies.
 pub(crate) fn merge_added_intervals(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let together = || {
         let (sum, last) = plus_interval(&expr)?;
@@ -79,8 +80,8 @@ pub(crate) fn merge_added_intervals(expr: Expr, schema: &DFSchema) -> Transforme
     }
 }
 
-/// Makes one call of `COALESCE(COALESCE(a, b), c)`, whose arguments have one type by now. Each becomes a CASE that has
-/// its first argument twice.
+/// Flattens `COALESCE(COALESCE(a, b), c)` after coercion. Each COALESCE becomes a CASE that
+/// contains its first argument twice, so nesting them is exponential.
 pub(crate) fn flatten_coalesce(mut expr: Expr) -> Transformed<Expr> {
     let coalesces = |call: &ScalarFunction| matches!(call.name(), "coalesce" | "nvl");
     if let Expr::ScalarFunction(outer) = &mut expr

@@ -1,4 +1,7 @@
-//! Expressions in GROUPING SETS, ROLLUP and CUBE.
+//! Moves the expressions in GROUPING SETS, ROLLUP and CUBE into a projection below the aggregation.
+//!
+//! DataFusion matches selected expressions with grouping keys by name, and its rules do not
+//! preserve names inside grouping sets.
 
 use std::sync::Arc;
 
@@ -7,11 +10,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Aggregate, Expr, GroupingSet, LogicalPlan, Projection};
 
-/// Computes them before the rows are grouped: DataFusion knows what is selected by their names, which
-/// its rules do not keep in sets.
-///
-/// # Errors
-/// None of its own.
+/// Applies the rewrite to one node.
 pub(crate) fn project_grouping_expressions(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(mut aggregate) = plan else { return Ok(Transformed::no(plan)) };
     if aggregate.aggr_expr.iter().any(asks_for_expression) {

@@ -1,13 +1,17 @@
-//! IN of values that differ from row to row.
+//! Splits non-constant items out of IN lists.
 //!
-//! DataFusion finds out whether a list is constant by evaluating it on no rows, where a CASE of
-//! constants looks like one. So what depends on a row is compared by itself.
+//! ```text
+//! x IN (1, 2, y)    =>    x = y OR x IN (1, 2)
+//! ```
+//!
+//! DataFusion decides whether a list is constant by evaluating it on an empty batch, where a CASE
+//! with constant results looks constant too.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::expr::InList;
 
-/// Takes values that depend on the row out of a list.
+/// Applies the rewrite to one expression.
 pub(crate) fn split_in_lists(expr: Expr) -> Transformed<Expr> {
     let is_constant = |item: &Expr| item.column_refs().is_empty() && !item.is_volatile();
     let (value, list, negated) = match expr {

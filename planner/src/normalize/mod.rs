@@ -1,4 +1,6 @@
-//! Normalization of bound plans.
+//! Rewrites of a bound plan into equivalent forms that DataFusion handles correctly and quickly.
+//!
+//! [`crate::analyzer`] runs them.
 
 pub(crate) mod chains;
 pub(crate) mod equality;

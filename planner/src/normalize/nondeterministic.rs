@@ -1,7 +1,14 @@
-//! RANDOM and UUID within expressions become columns, so that each call has one value for a row.
+//! Moves calls of RANDOM and UUID into a projection, so that each call has one value per row.
 //!
-//! Rules copy operands as they like: BETWEEN becomes two comparisons, COALESCE a CASE, `FLOOR(x) = 3` a range. So does
-//! binding, where HAVING, QUALIFY or OVER name a column of SELECT. Each copy would draw its own value.
+//! ```text
+//! Filter: RANDOM() BETWEEN a AND b          Filter: r BETWEEN a AND b
+//!   input                             =>      Projection: *, RANDOM() AS r
+//!                                               input
+//! ```
+//!
+//! Optimizer rules copy operands freely: BETWEEN becomes two comparisons, COALESCE a CASE, and
+//! `FLOOR(x) = 3` a range. Binding copies them too, when HAVING, QUALIFY or OVER refers to a
+//! selected column. Each copy would produce its own value.
 
 use std::sync::Arc;
 
@@ -15,15 +22,12 @@ use crate::inspect::internal_name;
 use crate::stream::unaliased;
 use crate::visit::Rewrite;
 
-/// Has the calls of each node made in a projection below it.
-///
-/// # Errors
-/// None of its own.
+/// Computes the non-deterministic calls of each node in a projection below it.
 pub(crate) fn project_nondeterministic_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(plan.rewrite_down(project_calls)?.data)
 }
 
-/// Returns the calls in an expression, each as often as it stands there.
+/// Returns every occurrence of a RANDOM or UUID call in an expression.
 pub(crate) fn nondeterministic_calls(expr: &Expr) -> Vec<&Expr> {
     let mut found = Vec::new();
     // The visitor does not fail.

@@ -1,7 +1,7 @@
-//! Queries of WITH that are used more than once and draw values by lot: each use draws its own.
+//! Makes each use of a WITH query evaluate its own calls of RANDOM and UUID.
 //!
-//! DataFusion copies such a query, its calls of RANDOM and UUID with their numbers, and equal ones would be
-//! computed once.
+//! DataFusion copies a WITH query for each use, including the numbers that identify those calls.
+//! Equal calls would then be computed only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,10 +11,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF, SubqueryAlias};
 use rainstorm_engine::function::{call_number, called_again};
 
-/// Gives the calls of a query that is used again numbers of their own.
-///
-/// # Errors
-/// None of its own.
+/// Gives new numbers to the calls in the second and later uses of a query.
 pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut known = BTreeSet::new();
     let changed = plan.transform_down_with_subqueries(|node| {

@@ -1,4 +1,4 @@
-//! CREATE VIEW and CREATE FUNCTION.
+//! Parsing of CREATE, CREATE VIEW and CREATE FUNCTION.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;

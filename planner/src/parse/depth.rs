@@ -1,8 +1,8 @@
-//! How deep the trees become that a statement's tokens are parsed to.
+//! Limits on nesting and on the length of lists, checked on tokens before parsing.
 //!
-//! `a + b + c` is a tree one deeper for each operator, and trees are walked recursively from here
-//! to the workers. So what is too deep must be refused before there is a tree. The length of
-//! lists is limited here too.
+//! Each operator in `a + b + c` makes the syntax tree one level deeper. Trees are traversed
+//! recursively from the parser to the workers, so a statement that is too deep must be rejected
+//! before its tree is built.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};

@@ -1,4 +1,4 @@
-//! Flink SQL's surface, as sqlparser is told of it.
+//! The sqlparser dialect for Flink SQL.
 
 use std::any::TypeId;
 
@@ -11,11 +11,11 @@ use sqlparser::tokenizer::Token;
 use super::tree::{call, custom_type};
 use super::{failures, interval, types};
 
-/// The dialect of expressions and queries. Statements other than queries have parsers of their
-/// own in [`crate::parse`].
+/// The dialect of queries and expressions. Other statements have their own parsers in
+/// [`crate::parse`].
 ///
-/// sqlparser gives some syntax to dialects by their type only; this one answers with the generic
-/// dialect's.
+/// sqlparser enables some syntax by the type of the dialect, so this one reports the type id of the
+/// generic dialect.
 #[derive(Debug)]
 pub(crate) struct RainstormDialect;
 
@@ -131,8 +131,8 @@ impl Dialect for RainstormDialect {
     }
 }
 
-/// What stands before `(t, key, …)` for `t PARTITION BY key, …` in the first argument of a windowing
-/// table function.
+/// The prefix that marks `t PARTITION BY key, …` in the first argument of a windowing table
+/// function. The table and its keys follow as a tuple.
 pub(crate) const PARTITION: &str = "PARTITION";
 
 /// Parses `TABLE t`, the first argument of a windowing table function.

@@ -1,7 +1,8 @@
-//! Remembers the places at which parsing an operand has failed.
+//! Memoization of parse failures.
 //!
-//! sqlparser tries a keyword such as FLOOR first as special syntax and then as a function name. With
-//! a syntax error inside nested calls, each level would parse its argument twice.
+//! sqlparser tries a keyword such as FLOOR first as special syntax and then as a function name.
+//! With a syntax error inside nested calls, each level would parse its argument twice, which takes
+//! exponential time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

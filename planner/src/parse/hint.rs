@@ -1,4 +1,4 @@
-//! Hints: comments that begin with a plus.
+//! Parsing of `/*+ … */` hints, and their attachment to tables and SELECTs.
 
 use std::ops::ControlFlow;
 

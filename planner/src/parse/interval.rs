@@ -1,7 +1,7 @@
-//! INTERVAL literals.
+//! Parsing of INTERVAL literals.
 //!
-//! sqlparser takes a unit that it does not know for an alias, and DataFusion then takes a number
-//! without a unit for seconds. DataFusion does not know ranges of units, such as DAY TO SECOND.
+//! sqlparser treats an unknown unit as an alias, and DataFusion then reads the number as seconds.
+//! DataFusion also lacks ranges of units, such as DAY TO SECOND. This module handles both cases.
 
 use arrow::compute::kernels::cast_utils::parse_interval_month_day_nano;
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
@@ -122,8 +122,8 @@ fn in_units(text: &str, first: &str, last: &str) -> Option<String> {
     fits.then(|| parts.collect::<Vec<_>>().join(" "))
 }
 
-/// Returns what a number times an interval stands for: a longer interval where the number is
-/// written down, else a duration where the interval is of a fixed length.
+/// Rewrites the product of a number and an interval. A literal factor gives a longer interval. Any
+/// other factor gives a duration, if the interval has a fixed length.
 pub(crate) fn multiply(expr: &Expr) -> Option<Expr> {
     let Expr::BinaryOp { left, op: BinaryOperator::Multiply, right } = expr else { return None };
     let ((number, Expr::Interval(interval)) | (Expr::Interval(interval), number)) =
@@ -138,12 +138,12 @@ pub(crate) fn multiply(expr: &Expr) -> Option<Expr> {
     }
 }
 
-/// Returns the length of an interval that is a fixed number of whole milliseconds.
+/// Returns the length of an interval, if it is a fixed and exact number of milliseconds.
 pub(crate) fn length_ms(interval: &Interval) -> Option<i64> {
     interval_ms(&ScalarValue::IntervalMonthDayNano(Some(length_of(interval)?)))
 }
 
-/// Reads an interval that has been parsed.
+/// Evaluates an interval literal.
 pub(crate) fn length_of(interval: &Interval) -> Option<IntervalMonthDayNano> {
     let Expr::Value(value) = &*interval.value else { return None };
     let Value::SingleQuotedString(text) = &value.value else { return None };
@@ -168,7 +168,7 @@ fn times(length: IntervalMonthDayNano, number: i64, span: Span) -> Option<Expr> 
     interval_times(length, number).map(|parts| of_parts(parts, span))
 }
 
-/// Writes an interval with its parts.
+/// Builds an interval literal from months, days and nanoseconds.
 pub(crate) fn of_parts(parts: IntervalMonthDayNano, span: Span) -> Expr {
     let IntervalMonthDayNano { months, days, nanoseconds } = parts;
     literal(&format!("{months} MONTH {days} DAY {nanoseconds} NANOSECOND"), span, None)

@@ -1,4 +1,7 @@
-//! From text to statements.
+//! The parser: from the text of a script to [`Statement`]s.
+//!
+//! Rainstorm parses DDL and session statements itself. Queries and expressions are parsed by
+//! sqlparser, with [`RainstormDialect`].
 
 mod create;
 mod depth;
@@ -34,7 +37,7 @@ pub(crate) use types::FlinkTypePlanner;
 /// Parses a script.
 ///
 /// # Errors
-/// One complaint per statement that is not SQL of the dialect.
+/// One error for each statement that has a syntax error.
 pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors> {
     let source = Source::new(text);
     let mut errors = Vec::new();
@@ -49,10 +52,10 @@ pub(crate) fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, SqlErrors
     Ok(statements)
 }
 
-/// Parses each statement of a script by itself; with its place and its tokens.
+/// Parses each statement of a script separately, so that one error does not hide the others.
 ///
 /// # Errors
-/// Where the text does not even consist of tokens.
+/// If the text cannot be tokenized.
 pub(crate) fn parse_each(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors> {
     let source = Source::new(text);
     let statements = split::split(text)?.into_iter().map(|tokens| ParseAttempt {
@@ -63,7 +66,7 @@ pub(crate) fn parse_each(text: &str) -> Result<Vec<ParseAttempt<'_>>, SqlErrors>
     Ok(statements.collect())
 }
 
-/// What may be a statement.
+/// The text and tokens of one statement, with the result of parsing it.
 pub(crate) struct ParseAttempt<'a> {
     pub(crate) sql: &'a str,
     pub(crate) tokens: Vec<TokenWithSpan>,
@@ -91,8 +94,8 @@ fn parse_tokens(source: &Source, tokens: Vec<TokenWithSpan>) -> Result<ParsedSta
     Ok(ParsedStatement { statement, span })
 }
 
-/// Finds the only text of a statement that a message quotes, as in `FROM 'file.csv'`: the parser
-/// gives such names no place.
+/// Finds the string literal that a message quotes, if the statement has exactly one such literal.
+/// sqlparser records no position for a name such as that in `FROM 'file.csv'`.
 pub(crate) fn quoted_text(script: &str, statement: Span, message: &str) -> Option<Span> {
     let tokens = split::split(script).ok()?.into_iter().flatten().filter(|token| {
         let is_inside = statement.start <= token.span.start && token.span.end <= statement.end;

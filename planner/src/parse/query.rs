@@ -1,4 +1,4 @@
-//! INSERT, statement sets and EXPLAIN.
+//! Parsing of INSERT, statement sets and EXPLAIN.
 
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::keywords::Keyword;

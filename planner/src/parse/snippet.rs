@@ -1,4 +1,4 @@
-//! Syntax trees of the planner's own, written as SQL.
+//! Builds syntax trees for the planner's own rewrites from SQL templates.
 
 use std::ops::ControlFlow;
 

@@ -1,8 +1,8 @@
-//! A script's text by lines and columns.
+//! Access to a script's text by line and column.
 
 use sqlparser::tokenizer::{Location, Span};
 
-/// A text whose parts are found by place.
+/// A script's text with an index of its lines.
 pub(crate) struct Source<'a> {
     text: &'a str,
     /// Byte offset of each line.

@@ -1,4 +1,4 @@
-//! Where statements begin and end.
+//! Tokenizes a script and splits it into statements.
 
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer};
 
@@ -6,8 +6,8 @@ use super::dialect::RainstormDialect;
 use super::hint::{self, is_hint};
 use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 
-/// Splits a script into the tokens of its statements, without white space, comments that are no
-/// hints and the semicolons between them.
+/// Splits a script into the tokens of each statement. Whitespace, separating semicolons and
+/// comments other than hints are dropped.
 pub(crate) fn split(text: &str) -> Result<Vec<Vec<TokenWithSpan>>, SqlErrors> {
     let tokens = tokenize(text).map_err(|failure| failure.error)?;
     let mut statements = vec![Statement::default()];
@@ -22,8 +22,8 @@ pub(crate) fn split(text: &str) -> Result<Vec<Vec<TokenWithSpan>>, SqlErrors> {
     Ok(tokens.filter(|tokens| !tokens.is_empty()).map(adapt_tokens).collect())
 }
 
-/// Tells whether a text ends with a complete statement, or has none. What is not SQL is complete
-/// too: more text does not mend it.
+/// Tells whether the text is empty or ends with a complete statement. Invalid text counts as
+/// complete if more input cannot repair it.
 pub(crate) fn is_complete(text: &str) -> bool {
     match tokenize(text) {
         Ok(mut tokens) => {
@@ -105,8 +105,7 @@ fn is_word(token: &TokenWithSpan, wanted: &str) -> bool {
         if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted))
 }
 
-/// Rewrites tokens that sqlparser cannot be taught: the `>>` that closes nested types becomes two
-/// tokens. Places stay.
+/// Splits the `>>` that closes nested types into two tokens, which keep their positions.
 pub(crate) fn adapt_tokens(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut adapted = Vec::with_capacity(tokens.len());
     let mut depth = 0_usize;

@@ -1,4 +1,4 @@
-//! CREATE TABLE.
+//! Parsing of CREATE TABLE.
 
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::keywords::Keyword;

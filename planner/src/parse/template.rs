@@ -1,4 +1,4 @@
-//! `${NAME}` variables.
+//! Substitution of `${NAME}` variables, and the limits on the size of statements and scripts.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ const STATEMENT_BYTES_MAX: usize = 16 << 20;
 /// The most bytes of one script.
 const SCRIPT_BYTES_MAX: usize = 64 << 20;
 
-/// A script's text with its variables put in, which knows where each character came from.
+/// A script with its variables substituted, and a map from each character to its original position.
 pub(crate) struct Template {
     text: String,
     /// Place in the script of each character of `text`, and of its end.
@@ -32,10 +32,10 @@ enum State {
 }
 
 impl Template {
-    /// Puts the variables in, everywhere but in comments.
+    /// Substitutes the variables everywhere except in comments.
     ///
     /// # Errors
-    /// A complaint per variable without a value, or one about a text that is too long.
+    /// One error for each variable without a value, or one error if the text is too long.
     pub(crate) fn new(
         script: &str,
         variables: &BTreeMap<String, String>,
@@ -75,12 +75,12 @@ impl Template {
         Ok(template)
     }
 
-    /// Returns the text with all variables put in.
+    /// Returns the text after substitution.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
 
-    /// Moves complaints about the text to their places in the script.
+    /// Maps the positions of errors back to the original script.
     pub(crate) fn locate(&self, mut errors: SqlErrors) -> SqlErrors {
         for error in &mut errors.0 {
             let line = error.line.checked_sub(1).and_then(|line| self.lines.get(line));

@@ -1,3 +1,5 @@
+//! Parsing of statements, and syntax errors.
+
 use std::collections::BTreeMap;
 
 use super::*;

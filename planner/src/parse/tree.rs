@@ -1,4 +1,4 @@
-//! Pieces of syntax trees.
+//! Constructors for nodes of sqlparser's syntax tree.
 
 use sqlparser::ast::{
     DataType as SqlType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use crate::types::type_sql;
 
-/// Makes a call of a function.
+/// Builds a function call.
 pub(crate) fn call(name: &str, arguments: Vec<Expr>, span: Span) -> Expr {
     let args = arguments.into_iter().map(|expr| FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)));
     Expr::Function(Function {
@@ -27,7 +27,7 @@ pub(crate) fn call(name: &str, arguments: Vec<Expr>, span: Span) -> Expr {
     })
 }
 
-/// Returns a type as one of sqlparser's.
+/// Converts an Arrow type to a sqlparser type.
 pub(crate) fn named_type(data_type: &arrow::datatypes::DataType) -> SqlType {
     custom_type(type_sql(data_type))
 }

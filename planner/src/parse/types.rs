@@ -1,4 +1,4 @@
-//! Types, as SQL writes them.
+//! Parsing of Flink's SQL types into Arrow types.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ const TYPE_NAMES: &[&str] = &[
 /// Types of Flink's that columns cannot have.
 const UNSUPPORTED_TYPES: &[&str] = &["INTERVAL", "MULTISET", "RAW", "VARIANT"];
 
-/// Makes DataFusion plan Flink's types as tables have them.
+/// Makes DataFusion map Flink's types to the same Arrow types that table columns have.
 #[derive(Debug)]
 pub(crate) struct FlinkTypePlanner;
 
@@ -88,8 +88,8 @@ fn type_from_text(text: &str) -> Option<DataType> {
     (parser.peek_token_ref().token == Token::EOF).then_some(data_type)
 }
 
-/// Parses a type, and returns with it a text that says more than [`type_sql`] does: the length of
-/// VARCHAR(n), which [`character_limit`](crate::types::character_limit) finds, the digits of a TIMESTAMP and its time zone.
+/// Parses a type. Also returns its declared form, which keeps what [`type_sql`] loses: the length
+/// of `VARCHAR(n)`, and the precision and time zone of a TIMESTAMP.
 pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), ParserError> {
     let start = parser.get_current_index() + 1;
     let first = parser.peek_token_ref().token.clone();
@@ -120,7 +120,7 @@ pub(crate) fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), 
     Ok((data_type, text))
 }
 
-/// Parses a type. Strings are views; times have the unit that their precision asks for.
+/// Parses a type. Strings become `Utf8View`, and the precision of a timestamp selects its unit.
 pub(crate) fn parse_type(parser: &mut Parser) -> Result<DataType, ParserError> {
     let token = parser.next_token();
     let Token::Word(word) = &token.token else { return parser.expected("a type", token) };
@@ -264,7 +264,7 @@ fn parse_nested(parser: &mut Parser) -> Result<(DataType, bool), ParserError> {
     Ok((data_type, parse_nullable(parser)))
 }
 
-/// Parses `NOT NULL` or `NULL`, and tells whether nulls may be.
+/// Parses an optional `NOT NULL` or `NULL`, and returns whether the type is nullable.
 pub(crate) fn parse_nullable(parser: &mut Parser) -> bool {
     let not_null = parser.parse_keywords(&[Keyword::NOT, Keyword::NULL]);
     if !not_null {

@@ -1,4 +1,4 @@
-//! Scripts, statement by statement.
+//! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -26,54 +26,36 @@ use crate::visit::{CancelScope, check_cancelled};
 /// The least time that parsing gets, so that a tiny `statement-timeout` cannot prevent its own RESET.
 const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// Plans scripts.
-///
-/// ```
-/// use std::sync::Arc;
-/// use rainstorm_engine::time::SystemClock;
-/// use rainstorm_planner::{Planner, script::{Script, Step}, session::Session};
-///
-/// let clock: rainstorm_engine::time::ClockRef = Arc::new(SystemClock);
-/// let planner = Planner::new(&clock);
-/// let mut session = Session::default();
-/// let script = Script {
-///     text: "CREATE TABLE t (a INT) WITH ('connector' = 'blackhole')".to_owned(),
-///     ..Script::default()
-/// };
-/// let steps = planner.plan(&mut session, &script)?;
-/// assert!(matches!(&steps[..], [Step::Done { .. }]));
-/// assert!(session.table("t").is_some());
-/// # Ok::<(), rainstorm_planner::error::SqlErrors>(())
-/// ```
+/// Plans SQL scripts. The [crate documentation](crate) has an example.
 #[derive(Debug, Clone)]
 pub struct Planner {
     functions: Arc<Registry>,
 }
 
 impl Planner {
-    /// Makes a planner whose functions of the current time read `clock`.
+    /// Creates a planner whose current-time functions read `clock`.
     #[must_use]
     pub fn new(clock: &ClockRef) -> Self {
         Self { functions: Arc::new(registry(clock)) }
     }
 
-    /// Returns the functions that plans refer to by name.
+    /// Returns the registry of built-in functions, which plans refer to by name.
     #[must_use]
     pub fn functions(&self) -> &Arc<Registry> {
         &self.functions
     }
 
-    /// Tells whether a text ends with a complete statement, or has none.
+    /// Tells whether `text` is empty or ends with a complete statement.
     #[must_use]
     pub fn is_complete(text: &str) -> bool {
         parse::is_complete(text)
     }
 
-    /// Plans a whole script and applies its definitions and settings to the session.
+    /// Plans a whole script, and applies its definitions and settings to the session.
     ///
     /// # Errors
-    /// All parse errors of the script, or all complaints about its first statement that has any;
-    /// the session is then as it was.
+    /// All syntax errors of the script, or else all errors of its first invalid statement. The
+    /// session is then unchanged.
     pub fn plan(&self, session: &mut Session, script: &Script) -> Result<Vec<Step>, SqlErrors> {
         let steps = self.plan_cancellable(session, script, &Arc::default(), &|_| {})?;
         Ok(steps.into_iter().map(|timed| timed.step).collect())
@@ -121,11 +103,11 @@ impl Planner {
         Ok(steps)
     }
 
-    /// Makes a catalog of the script that [`Catalog::to_script`] gave. A definition that means
-    /// nothing any more keeps no other from being read: see [`Catalog::unreadable`].
+    /// Loads a catalog from the output of [`Catalog::to_script`]. A definition that is no longer
+    /// valid does not prevent the others from loading: see [`Catalog::unreadable`].
     ///
     /// # Errors
-    /// Where the script does not consist of CREATE statements.
+    /// If the script has a newer format, or contains anything but CREATE statements.
     pub fn catalog(&self, script: &str) -> Result<Catalog, SqlErrors> {
         restore::catalog(&self.functions, script)
     }

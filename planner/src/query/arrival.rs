@@ -69,9 +69,6 @@ impl Names {
 }
 
 /// Orders the input of order-dependent aggregates over changelogs by the position of the lines.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn order_by_position(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.rewrite_up(|node| match &node {
         LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(needs_order) => {
@@ -83,9 +80,6 @@ pub(super) fn order_by_position(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// Tells whether an aggregate of the plan depends on the order in which its input is read.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn depends_on_arrival(plan: &LogicalPlan) -> Result<bool> {
     let walked = plan.apply_with_subqueries(|node| match node {
         LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(needs_order) => {
@@ -97,9 +91,6 @@ pub(super) fn depends_on_arrival(plan: &LogicalPlan) -> Result<bool> {
 }
 
 /// Returns the names of the aggregates that [`order_by_position`] orders.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn calls_over_changelogs(plan: &LogicalPlan) -> Result<Vec<String>> {
     let mut names = Vec::new();
     plan.apply_with_subqueries(|node| {

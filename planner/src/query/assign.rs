@@ -1,4 +1,4 @@
-//! A query's columns as a table takes them.
+//! Assignment casts: converts the columns of a query to those of an INSERT's target table.
 
 use std::sync::Arc;
 
@@ -28,12 +28,14 @@ use crate::session::QueryContext;
 use crate::statement::Insert;
 use crate::types::{type_sql, with_declared_digits};
 
-/// Matches the columns of a query whose types are coerced by their place with those that an INSERT
-/// names, casts numbers to numbers and others where nothing can be lost, and adds the rest: partition values, else nulls.
-/// `prepared` is the query before its types were coerced, closer to what was written.
+/// Matches the columns of a coerced query with the INSERT's target columns by position.
+///
+/// Numbers are cast to any numeric type, and other values only if nothing can be lost. The
+/// remaining columns get their PARTITION value or NULL. `prepared` is the query before coercion,
+/// which is closer to what the user wrote.
 ///
 /// # Errors
-/// `InvalidStatement` where the number of columns is wrong, `Type` where types do not fit.
+/// `InvalidStatement` if the number of columns is wrong, and `Type` if a type cannot be assigned.
 pub(super) fn to_table(
     context: QueryContext<'_>,
     prepared: &LogicalPlan,

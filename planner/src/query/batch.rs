@@ -1,4 +1,4 @@
-//! Plans for DataFusion's batch engine; what it cannot answer is found before anything runs.
+//! Plans queries for DataFusion's batch engine, and rejects those that it cannot run.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,12 +28,12 @@ use crate::settings::Settings;
 use crate::stream::{SessionTable, StateTtl, TemporalTable, Watermark, WindowTable, node_of};
 use crate::visit::Rewrite;
 
-/// A query for DataFusion, and what it was made of.
+/// A query planned for the batch engine.
 #[derive(Debug, Clone)]
 pub(crate) struct BatchPlan {
-    /// The plan whose types are coerced.
+    /// The analyzed plan, which EXPLAIN shows.
     pub(crate) plan: LogicalPlan,
-    /// What is run.
+    /// The optimized query to run.
     pub(crate) query: Arc<BatchQuery>,
 }
 
@@ -99,9 +99,6 @@ impl BatchPlan {
 
 /// Takes away watermarks and times to live: nothing waits or expires where all rows are there.
 /// Rows do not arrive over time either, so aggregates that depend on their order get an explicit one.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
     let without = plan.rewrite_up(|node| {
         let watermarked = node_of::<Watermark>(&node).map(|watermark| &watermark.input);

@@ -1,9 +1,9 @@
-//! Equalities that DataFusion would take for more than they are.
+//! Hides equalities from which DataFusion's physical planner would draw wrong conclusions.
 //!
-//! It leaves columns out of a sort that have one value in all rows, and takes those for such that are
-//! constant on the null side of an outer join, where others come to be NULL. And of `f(x) = x` it makes
-//! that rows sorted by the one are sorted by the other in any plan. So before it plans what is run, such
-//! equalities are written as what it draws no conclusions from.
+//! DataFusion drops sort keys that it believes to be constant. It believes so of a column that is
+//! constant on the nullable side of an outer join, although unmatched rows make it NULL. From
+//! `f(x) = x` it also infers that an order by one side is an order by the other, anywhere in the
+//! plan. Such equalities are rewritten to forms that it does not analyze.
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, JoinType};
@@ -12,9 +12,6 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, when};
 
 /// Hides such equalities in an optimised plan.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn hide_equalities(plan: LogicalPlan) -> Result<LogicalPlan> {
     of_plan(plan, false)
 }

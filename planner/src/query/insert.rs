@@ -1,4 +1,4 @@
-//! INSERTs: bound where they stand in a script, and lowered together with their neighbours.
+//! Binds each INSERT at its position in the script, and lowers adjacent INSERTs into one job.
 
 use std::sync::Arc;
 
@@ -32,8 +32,8 @@ use crate::settings::{RuntimeMode, Settings};
 use crate::statement::Insert;
 use crate::stream::{Results, derive};
 
-/// An INSERT with the tables, views and functions that there are where it stands: what comes after
-/// it, such as another table of the same name, changes nothing of it.
+/// An INSERT that is bound to the tables, views and functions at its position in the script. Later
+/// statements, such as a replacement of one of its tables, do not affect it.
 #[derive(Debug)]
 pub(crate) struct BoundInsert {
     table: Arc<TableDefinition>,
@@ -64,7 +64,7 @@ impl BoundInsert {
     /// Binds an INSERT.
     ///
     /// # Errors
-    /// What is wrong with it or not supported.
+    /// If it is invalid or not supported.
     pub(crate) fn bind(context: QueryContext<'_>, insert: &Insert) -> Result<Self, SqlErrors> {
         let insert = resolve_insert(context, insert)?;
         let span = insert.table.span;
@@ -130,18 +130,18 @@ impl BoundInsert {
         Ok(insert)
     }
 
-    /// Returns the name of the table that is written.
+    /// Returns the name of the target table.
     pub(crate) fn table_name(&self) -> &str {
         &self.table.name
     }
 
-    /// Returns where the table that is written is named.
+    /// Returns the position of the target table's name.
     pub(crate) fn span(&self) -> Span {
         self.span
     }
 
-    /// Tells whether it is a job of its own: it ends with a number of rows, or with all of them
-    /// and without checkpoints.
+    /// Tells whether the INSERT needs its own job, because it stops at a LIMIT or runs in batch
+    /// mode.
     pub(crate) fn is_alone(&self) -> bool {
         match &self.rows {
             Planned::Stream(rows) => rows.first_rows.is_some_and(|limit| limit.count < u64::MAX),
@@ -149,12 +149,12 @@ impl BoundInsert {
         }
     }
 
-    /// Returns a table that is read and that another INSERT writes.
+    /// Returns a table that this INSERT reads and `other` writes.
     pub(crate) fn reads_of(&self, other: &Self) -> Option<&TableDefinition> {
         self.reads.iter().find(|table| overlap(table, &other.table)).map(Arc::as_ref)
     }
 
-    /// Tells whether it cannot start before an INSERT before it has ended.
+    /// Tells whether this INSERT must wait for an earlier one to finish.
     pub(crate) fn waits_for(&self, before: &Self) -> bool {
         let replaces = self.overwrite || before.overwrite;
         self.reads_of(before).is_some() || (replaces && overlap(&self.table, &before.table))

@@ -1,4 +1,4 @@
-//! From queries to jobs.
+//! Plans SELECT and INSERT: runs the phases from binding to lowering, and chooses the engine.
 
 mod arrival;
 mod assign;
@@ -40,11 +40,10 @@ use crate::session::QueryContext;
 use crate::settings::{RuntimeMode, Settings};
 use crate::stream::{Results, derive};
 
-/// Plans a SELECT whose names are resolved: for DataFusion where the mode says so, all its tables
-/// are plain files, or streams do not support it and it ends; else as a job.
+/// Plans a resolved SELECT, as a batch query or as a streaming job.
 ///
 /// # Errors
-/// What is wrong with it or not supported.
+/// If the query is invalid or not supported.
 pub(crate) fn plan_select(context: QueryContext<'_>, query: &Query) -> Result<Step, SqlErrors> {
     let settings = &context.session.settings;
     Ok(match select(context, query)? {
@@ -85,7 +84,7 @@ fn select(
 /// Plans INSERTs as one job.
 ///
 /// # Errors
-/// What is not supported of them.
+/// If an INSERT is not supported.
 pub(crate) fn plan_inserts(
     settings: &Settings,
     inserts: &[BoundInsert],
@@ -93,13 +92,13 @@ pub(crate) fn plan_inserts(
     insert::job(settings, inserts, Coverage::All)
 }
 
-/// A plan's name and its text.
+/// The sections of EXPLAIN's output, each with its title.
 pub(crate) type Explained = Vec<(String, String)>;
 
-/// Explains a SELECT whose names are resolved.
+/// Explains a resolved SELECT.
 ///
 /// # Errors
-/// What is wrong with it or not supported.
+/// If the query is invalid or not supported.
 pub(crate) fn explain_select(
     context: QueryContext<'_>,
     query: &Query,
@@ -112,10 +111,10 @@ pub(crate) fn explain_select(
     }
 }
 
-/// Explains INSERTs of one job.
+/// Explains the INSERTs of one job.
 ///
 /// # Errors
-/// What is not supported of them.
+/// If an INSERT is not supported.
 pub(crate) fn explain_inserts(
     settings: &Settings,
     inserts: &[BoundInsert],
@@ -161,10 +160,10 @@ fn job_graph(job: &JobPlan) -> (String, String) {
     ("job graph".to_owned(), graph)
 }
 
-/// Binds a query whose names are resolved and returns its columns.
+/// Returns the schema of a resolved query.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// The first error in the query.
 pub(crate) fn query_schema(
     context: QueryContext<'_>,
     query: &Query,
@@ -175,11 +174,11 @@ pub(crate) fn query_schema(
     Ok(Arc::clone(plan.schema().inner()))
 }
 
-/// Binds a view and returns its columns.
+/// Returns the schema of a view.
 ///
 /// # Errors
-/// The first thing that is wrong with it, at the place where the view is named: its own text is
-/// elsewhere.
+/// The first error in the view. Its position is `named`, because the view's text is not in the
+/// script.
 pub(crate) fn view_schema(
     context: QueryContext<'_>,
     view: &ViewDefinition,

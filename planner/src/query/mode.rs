@@ -1,4 +1,4 @@
-//! Whether a query streams or is answered in batch.
+//! Chooses between the streaming engine and the batch engine.
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result as DataFusionResult;
@@ -19,20 +19,20 @@ use crate::stream::{Results, derive, goes_by_arrival, unaliased};
 /// A plan for either engine.
 #[derive(Debug)]
 pub(super) enum Planned<S, B> {
-    /// As a job of streams.
+    /// A plan for a streaming job.
     Stream(S),
-    /// By DataFusion, once all rows are there.
+    /// A plan for the batch engine.
     Batch(B),
 }
 
-/// What the choice depends on, beside the mode.
+/// The facts about a query that decide its engine, apart from the runtime mode.
 #[derive(Debug)]
 pub(super) struct Inputs {
-    /// A table that never ends.
+    /// The name of an unbounded table, if the query reads one.
     pub(super) unbounded: Option<String>,
-    /// Whether all tables are plain files and nothing of streaming is used.
+    /// Whether all tables are plain files and the query uses no streaming feature.
     pub(super) are_files: bool,
-    /// Whether it has parts that cost streams much more than batch.
+    /// Whether the query has constructs that cost much more in streaming than in batch.
     suits_batch: bool,
     /// Whether a table is a pipe or standard input.
     reads_pipe: bool,
@@ -119,12 +119,14 @@ fn suits_batch(node: &LogicalPlan) -> DataFusionResult<bool> {
     Ok(found)
 }
 
-/// Plans a query in the way that the mode asks for. Where that is left open, `prefers_batch` tells
-/// whether batch comes first; else it takes of what ends what streams do not do as well, and what it does
-/// not support either is left to them.
+/// Plans a query for the engine that `mode` selects.
+///
+/// In automatic mode, `prefers_batch` makes the batch engine the first choice. Otherwise it gets
+/// the bounded queries that streaming runs less well or not at all. Either engine falls back to the
+/// other.
 ///
 /// # Errors
-/// What is wrong with the query or not supported: in the words of streams where both refuse it.
+/// If the query is invalid, or neither engine supports it.
 pub(super) fn choose<S, B>(
     mode: RuntimeMode,
     inputs: &Inputs,
@@ -172,7 +174,7 @@ pub(super) fn choose<S, B>(
     }
 }
 
-/// Says of what streams do not support that batch does.
+/// Adds a hint to a streaming error if the batch engine supports the query.
 fn with_way_out<B>(
     mut refused: SqlErrors,
     inputs: &Inputs,
@@ -194,7 +196,8 @@ fn with_way_out<B>(
     refused
 }
 
-/// Says why batch does not answer a query either, where that is all that keeps it from trying.
+/// Adds a hint to a streaming error if the batch engine failed only because the query needs
+/// streaming.
 fn with_other_reason(mut refused: SqlErrors, batch: &BatchError) -> SqlErrors {
     let BatchError::StreamingOnly(SqlErrors(reasons)) = batch else { return refused };
     let Some(reason) = reasons.first() else { return refused };

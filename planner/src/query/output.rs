@@ -1,4 +1,4 @@
-//! What a SELECT's client does with the rows: ORDER BY, OFFSET and LIMIT.
+//! Separates a SELECT's outermost ORDER BY, OFFSET and LIMIT, which the client applies.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
-//! `WHERE ts > NOW() - INTERVAL '1' HOUR` reads one hour of the logs.
+//! Pushes a time bound into scans of the logs, so that `ts > NOW() - INTERVAL '1' HOUR` reads one
+//! hour.
 //!
-//! The time is each row's own, so no table takes such a condition. But it only rises: what is too old while the
-//! query is planned stays so.
+//! `NOW()` is evaluated for each row, so the predicate itself cannot be pushed down. But time only
+//! advances, so a row that is too old at planning time stays too old.
 
 use std::sync::Arc;
 

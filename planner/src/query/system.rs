@@ -1,4 +1,4 @@
-//! The rows of those tables of the system that tell of the session.
+//! Supplies the rows of the system tables that describe the session, such as `rainstorm.settings`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -132,7 +132,7 @@ fn columns(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Ve
     }
 }
 
-/// Returns the kind of each function by its name.
+/// Returns the kind of every function, by name.
 pub(crate) fn functions(session: &Session, registry: &Registry) -> BTreeMap<String, &'static str> {
     let rewritten = REWRITTEN_FUNCTIONS.iter().map(|(name, _)| (*name, *name));
     let kind = |name: &str| match name.to_lowercase() {

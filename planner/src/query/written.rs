@@ -1,6 +1,6 @@
-//! What the text of a query tells about a column's values, beyond the column's type.
+//! Traces a column to its source expressions, to decide whether an INSERT can assign it.
 //!
-//! What is written down goes into a column that it fits.
+//! A literal can be assigned to any column that can represent its value, even if its type is wider.
 
 use arrow::compute::can_cast_types;
 use arrow::datatypes::DataType;

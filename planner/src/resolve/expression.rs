@@ -1,4 +1,4 @@
-//! Columns and functions in expressions.
+//! Resolves the columns and functions in an expression, and desugars it.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -329,7 +329,7 @@ fn special_functions<'a>() -> impl Iterator<Item = &'a str> {
     WINDOW_FUNCTIONS.iter().chain(SPECIAL_FUNCTIONS).copied().chain(rewritten).chain(renamed)
 }
 
-/// Tells whether there is a function that nobody has created.
+/// Tells whether a name is that of a built-in function.
 pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
     // What plans are made of in the place of operators has no meaning in SQL.
     let name = &name.to_lowercase();

@@ -1,9 +1,8 @@
-//! Names: every table, column and function of a statement is found, or reported, before the
-//! statement is bound.
+//! Name resolution, which runs on the syntax tree before binding.
 //!
-//! The pass also rewrites: names get their declared spelling, and calls of functions that were
-//! written as expressions become those expressions. What it cannot see into, it lets through;
-//! binding reports what is left.
+//! It looks up every table, column and function, and reports all unknown names at once. It also
+//! gives names their declared spelling, inlines SQL functions and rewrites syntax that DataFusion
+//! cannot bind. Names that it cannot check are left for binding to report.
 
 mod desugar;
 mod expanded_size;
@@ -41,7 +40,7 @@ use scope::{Columns, OutputColumn, RelationScope, Scope};
 /// Resolves the names of a query.
 ///
 /// # Errors
-/// All names that mean nothing or several things.
+/// All unknown and ambiguous names.
 pub(crate) fn resolve_query(context: QueryContext<'_>, query: &Query) -> Result<Query, SqlErrors> {
     let mut resolver = Resolver::over(context, query);
     let mut node = query.clone();
@@ -52,7 +51,7 @@ pub(crate) fn resolve_query(context: QueryContext<'_>, query: &Query) -> Result<
 /// Resolves the names of an INSERT: its table, its columns and its query.
 ///
 /// # Errors
-/// All names that mean nothing or several things, and columns that cannot be written.
+/// All unknown and ambiguous names, and columns that cannot be written.
 pub(crate) fn resolve_insert(
     context: QueryContext<'_>,
     insert: &Insert,
@@ -64,10 +63,10 @@ pub(crate) fn resolve_insert(
     resolver.finish(node)
 }
 
-/// Resolves the names of an expression over columns.
+/// Resolves the names of an expression over the columns of a schema.
 ///
 /// # Errors
-/// All names that mean nothing or several things.
+/// All unknown and ambiguous names.
 pub(crate) fn resolve_expression(
     context: QueryContext<'_>,
     expr: &Expr,

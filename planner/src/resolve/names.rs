@@ -1,4 +1,4 @@
-//! What the names in an expression mean: columns, and fields of columns.
+//! Resolves identifiers to columns and to their nested fields.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! The columns of a SELECT list.
+//! Names the columns of a SELECT list and expands its wildcards.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! FROM clauses.
+//! Resolves the tables, subqueries, table functions and joins of a FROM clause.
 
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinConstraint,
@@ -403,7 +403,7 @@ fn window_function(name: &ObjectName) -> Option<&'static str> {
     WINDOW_FUNCTIONS.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }
 
-/// Returns what a join says about which rows go together.
+/// Returns the ON, USING or NATURAL constraint of a join.
 pub(crate) fn constraint(operator: &mut JoinOperator) -> Option<&mut JoinConstraint> {
     match operator {
         JoinOperator::Join(constraint)

@@ -1,4 +1,4 @@
-//! Which columns a name can mean.
+//! Scopes: the relations and columns that are visible to an expression.
 
 use arrow::datatypes::{DataType, Schema};
 use sqlparser::ast::Ident;

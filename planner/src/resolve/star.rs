@@ -1,4 +1,4 @@
-//! What `*` stands for: the columns of a FROM clause, in SQL's order.
+//! Expands `*` to the columns of a FROM clause, in the order that SQL defines.
 
 use sqlparser::ast::{Expr, Ident, JoinConstraint, JoinOperator, ObjectNamePart, SelectItem};
 use sqlparser::tokenizer::Span;

@@ -1,4 +1,6 @@
-//! Names of the system's own tables, which seem to be in a schema.
+//! Resolves the qualified names of system tables.
+//!
+//! The catalog has no schemas, so `rainstorm.jobs` becomes a single identifier that contains a dot.
 
 use sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, TableAlias};
 

@@ -1,3 +1,5 @@
+//! Name resolution and its errors.
+
 use std::sync::Arc;
 
 use rainstorm_engine::function::{Registry, registry};

@@ -1,5 +1,6 @@
-//! Syntax that the parser knows and the planner does not: DataFusion would take it for something
-//! else, ignore it, or complain without a place.
+//! Rejects syntax that sqlparser accepts and Rainstorm does not support.
+//!
+//! DataFusion would misinterpret such syntax, ignore it, or report it without a position.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,5 @@
-//! DataFusion's rules for rows that end, but for what they do wrong.
+//! The optimizer rules for batch queries: DataFusion's, with the incorrect ones omitted or
+//! replaced.
 
 use std::sync::Arc;
 
@@ -18,13 +19,11 @@ use super::{Rule, Rules, Simplify};
 use crate::subquery::mark_joins::MarkSubqueries;
 use crate::walk::has_expression;
 
-/// A rule that joins by all conditions as by the last: by `=` as by IS NOT DISTINCT FROM.
+/// This rule gives all join keys the NULL semantics of the last one, so it can turn `=` into IS NOT
+/// DISTINCT FROM.
 pub(super) const ELIMINATE_CROSS_JOIN: &str = "eliminate_cross_join";
 
-/// Returns the rules by which DataFusion optimises a plan of [`Step::Batch`](crate::script::Step).
-///
-/// # Errors
-/// None of its own.
+/// Returns the rules that optimize the plan of a [`Step::Batch`](crate::script::Step).
 pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     let adds_up = has_sum(plan)?;
     let has_alias = has_distinct_alias(plan)?;

@@ -1,7 +1,7 @@
-//! What a filter at a source makes constant is a constant above it.
+//! Propagates `column = literal` from a filter on a scan into the projection above it.
 //!
-//! Nexmark's views filter on `event_type = 2`; with that, `CASE event_type …` over the person's,
-//! the auction's and the bid's columns becomes the bid's column, and no other is read.
+//! Nexmark's views filter on `event_type = 2`. With that constant, a `CASE event_type …` over the
+//! columns of persons, auctions and bids folds to the bid's column, and the others are not read.
 
 use std::sync::Arc;
 
@@ -13,10 +13,7 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projection};
 
-/// Puts constants in place of columns, in a projection right above a filtered table.
-///
-/// # Errors
-/// None of its own.
+/// Applies the rewrite to one node.
 pub(super) fn propagate_filter_constants(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Projection(projection) => through(projection),

@@ -1,7 +1,13 @@
-//! GROUPING SETS, ROLLUP and CUBE as one plain aggregation.
+//! Expands GROUPING SETS, ROLLUP and CUBE into one plain aggregation.
 //!
-//! Each row is repeated for the ids of the sets, and grouped by the id and by keys that are null where
-//! the set lacks them. Keys of all sets stay as they are, so a window among them is one.
+//! ```text
+//! Aggregate: ROLLUP(a)          Aggregate: CASE WHEN id & 1 = 0 THEN a END, id
+//!   input                 =>      Unnest: [1, 0] AS id
+//!                                   input
+//! ```
+//!
+//! Each row is repeated once per set. A key is NULL in the sets that lack it. Keys that all sets
+//! share are unchanged, so a window among them is still recognized.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, ScalarValue, not_impl_err};
@@ -24,7 +30,7 @@ const KEYS_MAX: usize = 48;
 /// Rewrites an aggregation by several sets of keys.
 ///
 /// # Errors
-/// Where there are too many.
+/// If there are too many keys or sets.
 pub(super) fn expand_grouping_sets(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let [Expr::GroupingSet(sets)] = aggregate.group_expr.as_slice() else {

@@ -1,8 +1,8 @@
-//! From a plan whose types are coerced to one that is ready to be lowered.
+//! The optimizer: from an analyzed plan to one that is ready for lowering.
 //!
-//! Watermarks that nobody consumes are dropped, and those of DataFusion's rules run that hold for
-//! rows that never end and may be taken back. The list is explicit: a
-//! rule that DataFusion adds does not run here until someone has looked at it.
+//! It runs those of DataFusion's rules that hold for unbounded input with retractions, detects
+//! Top-N queries and drops unused watermarks. The list is explicit: a rule that DataFusion adds
+//! does not run here until someone has looked at it.
 
 mod batch;
 mod constants;
@@ -55,8 +55,8 @@ use crate::walk::walk;
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 pub(crate) type Rules = Vec<Rule>;
 
-/// Rules that hold for streams. Left out are those that need rows to end or to come once: limits
-/// pushed down, one DISTINCT turned into two aggregations, joins turned around.
+/// Returns the rules that hold for streams. It omits those that need bounded or append-only input:
+/// limit pushdown, the split of a DISTINCT aggregate into two aggregations, and join reordering.
 fn rules(plan: &LogicalPlan) -> Result<Rules> {
     let mut rules: Rules = vec![
         Arc::new(RewriteSetComparison::new()),
@@ -81,7 +81,7 @@ fn rules(plan: &LogicalPlan) -> Result<Rules> {
     Ok(rules)
 }
 
-/// Rules that tidy up after our own.
+/// Returns the rules that clean up after ours.
 fn last_rules() -> Rules {
     vec![
         Arc::new(Simplify::default()),
@@ -90,11 +90,10 @@ fn last_rules() -> Rules {
     ]
 }
 
-/// Rewrites a plan whose types are coerced, of which `results` are wanted. `awaited` tells whether
-/// somebody waits for the watermark of its rows.
+/// Optimizes an analyzed plan for streaming. `awaited` tells whether the sink needs a watermark.
 ///
 /// # Errors
-/// What DataFusion's rules complain about and what [`stream::check`] does.
+/// If one of DataFusion's rules or [`stream::check`] rejects the plan.
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
     let plan = volatile::project_volatile_calls(run(rules(&plan)?, plan)?, results)?;
@@ -117,10 +116,10 @@ pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Res
     Ok(plan.rewrite_up(nested_fields::prune_below_aggregates)?.data)
 }
 
-/// Applies rules of DataFusion's optimiser.
+/// Applies optimizer rules to a plan.
 ///
 /// # Errors
-/// What they complain about.
+/// If a rule fails.
 pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
     // Without a start time nothing folds the current time into a constant.
     let context = OptimizerContext::new_with_config_options(Arc::new(options()))
@@ -136,7 +135,7 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
     })
 }
 
-/// Refuses a subquery of which no join can be made.
+/// Returns the error for a subquery that cannot be decorrelated.
 pub(crate) fn correlated() -> DataFusionError {
     let message = "this correlated subquery is not supported";
     fail(unsupported(Span::empty(), message).with_help("use a join"))

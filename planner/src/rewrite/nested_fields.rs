@@ -1,4 +1,4 @@
-//! Of rows inside of Parquet's rows only the fields are read that a query uses.
+//! Prunes the nested fields of Parquet columns that a query does not read.
 
 use std::sync::Arc;
 
@@ -10,10 +10,7 @@ use crate::catalog::CatalogTable;
 use crate::inspect::narrowed;
 use crate::stream::{Watermark, WindowTable, node_of};
 
-/// Narrows the table below a projection or an aggregation, beyond which none of its columns is seen.
-///
-/// # Errors
-/// None of its own.
+/// Narrows the scan below a projection or an aggregation, which hides the scan's other columns.
 pub(crate) fn prune_nested_fields(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Projection(_) => below(plan, &mut Vec::new()),
@@ -22,9 +19,6 @@ pub(crate) fn prune_nested_fields(plan: LogicalPlan) -> Result<Transformed<Logic
 }
 
 /// Does so for aggregations alone: a stream's source takes in the projections above it.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn prune_below_aggregates(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Aggregate(_) => below(plan, &mut Vec::new()),

@@ -1,4 +1,10 @@
-//! Rows that are numbered and filtered by their number are the first rows of their keys.
+//! Detects Top-N queries: a filter on a ranking function, or a LIMIT whose result can change.
+//!
+//! ```text
+//! Filter: n <= 3                                                    TopN: 3 of [v] for each [k]
+//!   Window: ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) AS n  =>    input
+//!     input
+//! ```
 
 use std::sync::Arc;
 
@@ -16,11 +22,11 @@ use crate::stream::{
     Properties, Results, RunningCalls, TopN, derive, goes_by_arrival, node_of, plan_of, unaliased,
 };
 
-/// Makes a node for the first rows of filters on ROW_NUMBER, RANK or DENSE_RANK, and of LIMIT where rows
-/// never end.
+/// Replaces filters on ROW_NUMBER, RANK or DENSE_RANK, and LIMITs over unbounded input, with Top-N
+/// nodes.
 ///
 /// # Errors
-/// Where a table's options are refused.
+/// If a table's options are invalid.
 pub(super) fn detect_top_n(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up(|plan| match plan {
         LogicalPlan::Filter(filter) => of_filter(filter, results),
@@ -30,10 +36,8 @@ pub(super) fn detect_top_n(plan: LogicalPlan, results: Results) -> Result<Logica
     Ok(rewritten.data)
 }
 
-/// Leaves numbers out that nobody looks at: a row whose number changes alone is not emitted again then.
-///
-/// # Errors
-/// None of its own.
+/// Drops a rank column that nothing reads, so that a row is not emitted again if only its rank
+/// changes.
 pub(super) fn drop_unused_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.transform_up(|plan| {
         let LogicalPlan::Projection(Projection { expr, input, schema, .. }) = &plan else {
@@ -54,8 +58,9 @@ pub(super) fn drop_unused_ranks(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(rewritten.data)
 }
 
-/// Tells whether a LIMIT is a Top-N. That of rows in an order, or of updated ones, changes with each of them. Rows that
-/// end are sorted once all are there, unless that is by their arrival, which no column shows.
+/// Tells whether a LIMIT needs a Top-N, because its input is unbounded and either ordered or
+/// updating. Bounded input is sorted once at its end, unless the order is that of arrival, which no
+/// column holds.
 pub(crate) fn needs_top_n(order_by: &[SortExpr], schema: &DFSchema, input: &Properties) -> bool {
     let changes = !order_by.is_empty() || input.changes == ChangelogMode::Retract;
     (changes && !input.bounded) || goes_by_arrival(order_by, schema, input)
@@ -92,10 +97,7 @@ fn of_limit(limit: Limit, results: Results) -> Result<Transformed<LogicalPlan>> 
     }))
 }
 
-/// Makes a plan of the first rows of another one in an order, after `offset` others.
-///
-/// # Errors
-/// None of its own.
+/// Builds a Top-N that skips `offset` rows and returns the next `count`.
 pub(crate) fn first_rows(
     input: LogicalPlan,
     order_by: Vec<SortExpr>,

@@ -1,7 +1,7 @@
-//! Volatile calls over updates become columns.
+//! Moves volatile calls over updating input into a projection.
 //!
-//! A row that is taken back must have the values with which it came. Projections and filters keep them, so all other
-//! nodes have theirs computed by one.
+//! A retraction must carry the same values as the row that it retracts. Only projections and
+//! filters remember volatile values, so every other node gets them from a projection below it.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::visit::Rewrite;
 /// Rewrites the aggregations, joins and OVERs of a plan.
 ///
 /// # Errors
-/// Where a table's options are refused.
+/// If a table's options are invalid.
 pub(super) fn project_volatile_calls(plan: LogicalPlan, results: Results) -> Result<LogicalPlan> {
     let mut values = Values::default();
     let rewritten = plan.rewrite_up(|node| {

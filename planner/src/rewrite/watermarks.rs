@@ -1,4 +1,6 @@
-//! A watermark that nobody consumes is not computed; others are taken of all rows of a source.
+//! Drops unused watermarks, and moves pushed-down predicates below the remaining ones.
+//!
+//! A watermark is computed from all rows that its source produces, before any other filter.
 
 use std::sync::Arc;
 
@@ -13,8 +15,7 @@ use crate::inspect::enforces;
 use crate::stream::{Derived, Results, Watermark, derive, node_of, plan_of};
 use crate::visit::Rewrite;
 
-/// Takes watermarks out where nobody waits for them; `awaited` tells whether somebody waits for that
-/// of the plan.
+/// Removes the watermarks that no node needs. `awaited` tells whether the sink needs one.
 pub(super) fn drop_unused_watermarks(plan: &LogicalPlan, awaited: bool) -> Result<LogicalPlan> {
     without_unused(&derive(plan, Results::Changes)?, awaited)
 }
@@ -33,8 +34,8 @@ fn without_unused(node: &Derived<'_>, awaited: bool) -> Result<LogicalPlan> {
     Ok(node.plan.clone().map_children(replaced)?.data)
 }
 
-/// Puts conditions that a source applies itself below its watermark: rows that it never makes
-/// cannot show how far time is.
+/// Moves the predicates that a source evaluates below its watermark. Rows that the source never
+/// produces cannot advance the watermark.
 pub(super) fn push_filters_below_watermarks(plan: LogicalPlan) -> Result<LogicalPlan> {
     let lowered = plan.transform_up(|plan| match plan {
         LogicalPlan::Filter(filter) => through_filter(filter),

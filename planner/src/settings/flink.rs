@@ -1,16 +1,19 @@
-//! Settings of Flink's that nothing here depends on, and those that would have to be obeyed.
+//! Flink settings that Rainstorm does not implement.
+//!
+//! They are accepted with a warning, so that Flink scripts run unchanged. A value that asks for
+//! behaviour which Rainstorm lacks is an error.
 
 use super::InvalidSetting;
 
-/// A setting of Flink's.
+/// A Flink setting that has no effect.
 pub(super) struct FlinkKey {
-    /// The key; what begins with it and a dot is meant too.
+    /// The key. It also covers every key that starts with it and a dot.
     pub(super) name: &'static str,
-    /// The values that make no difference; empty: all.
+    /// The accepted values. If empty, all values are accepted.
     pub(super) accepted: &'static [&'static str],
-    /// Why they do not, or what is to be done where no value is taken.
+    /// Why the setting has no effect.
     pub(super) reason: &'static str,
-    /// Why other values are refused.
+    /// The hint for a value that is not accepted.
     pub(super) help: &'static str,
 }
 
@@ -37,7 +40,7 @@ const RESTORED: &str = "pass --restore when you start the job";
 const RESTART_DELAYS: &str = "restart delays have no jitter and no attempt limit";
 const EARLY: &str = "a window emits its result once, when it closes";
 
-/// Settings of Flink's. Of those that stand within others, the longer key comes first.
+/// All such settings. If one key is a prefix of another, the longer one must come first.
 pub(super) static KEYS: &[FlinkKey] = &[
     any("client", PROCESSES),
     only("execution.attached", &["true"], "a script waits for its queries", "use rainstorm submit"),
@@ -139,8 +142,7 @@ pub(super) static KEYS: &[FlinkKey] = &[
     any("taskmanager", PROCESSES),
 ];
 
-/// Says what a setting of Flink's makes of a value, `None` where Flink has no such setting or it
-/// is one here.
+/// Returns the warning or the error for setting a key, or `None` if it is not one of [`KEYS`].
 pub(super) fn accept(key: &str, value: &str) -> Option<Result<String, InvalidSetting>> {
     let FlinkKey { accepted, reason, help, .. } = find(key)?;
     let is_taken = |known: &&str| known.eq_ignore_ascii_case(&value.trim().replace('-', "_"));
@@ -151,7 +153,7 @@ pub(super) fn accept(key: &str, value: &str) -> Option<Result<String, InvalidSet
     Some(Err(InvalidSetting { message, help: Some((*help).to_owned()) }))
 }
 
-/// Tells whether a key is one of Flink's that makes no difference.
+/// Tells whether a key is one of [`KEYS`].
 pub(super) fn is_known(key: &str) -> bool {
     find(key).is_some()
 }

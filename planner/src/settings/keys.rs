@@ -1,6 +1,6 @@
-//! The settings that there are.
+//! The declaration of every setting: its key, type, default and description.
 
-/// A setting: its key, what holds without SET, and what it is.
+/// The declaration of a setting. An empty default means that it is unset.
 pub(super) struct Key {
     pub(super) name: &'static str,
     pub(super) default: &'static str,
@@ -8,24 +8,24 @@ pub(super) struct Key {
     pub(super) description: &'static str,
 }
 
-/// What values a setting takes.
+/// The type of a setting's values.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
-    /// Any text.
+    /// Any string.
     String,
-    /// A duration; zero means never.
+    /// A duration. For timeouts and periods, zero means never.
     Duration,
     /// A memory size.
     Memory,
-    /// A number within these bounds, or nothing.
+    /// An integer within these inclusive bounds.
     Number { min: u64, max: u64 },
-    /// One of these.
+    /// One of these keywords, in any case.
     OneOf(&'static [&'static str]),
     /// A name of UTC.
     Utc,
 }
 
-/// Tasks per operator.
+/// The maximum number of subtasks per stage.
 pub(crate) const PARALLELISM_MAX: u64 = 256;
 
 pub(super) const CHECKPOINT_INTERVAL: &str = "execution.checkpointing.interval";
@@ -54,7 +54,7 @@ pub(super) const STAYS_OPEN: &str = "table.exec.source.stays-open";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
 pub(super) const STATE_TTL: &str = "table.exec.state.ttl";
 
-/// All settings, sorted by key.
+/// All settings, in the order in which SHOW SETTINGS lists them.
 pub(super) const KEYS: &[Key] = &[
     Key {
         name: BUFFER_TIMEOUT,
@@ -213,8 +213,7 @@ pub(super) const KEYS: &[Key] = &[
     },
 ];
 
-/// Keys of Flink's that are a setting under another name, each with the value by which it leaves
-/// the setting alone, if it has one.
+/// Other keys for settings: the alias, the key, and a value that leaves the setting unchanged.
 pub(super) const ALIASES: &[(&str, &str, Option<&str>)] = &[
     ("execution.buffer-timeout.interval", BUFFER_TIMEOUT, None),
     ("restart-strategy", RESTARTS, None),

@@ -1,4 +1,7 @@
-//! SET and RESET: settings with Flink's keys where Flink has one.
+//! Session settings, which SET and RESET change. They use Flink's key where Flink has one.
+//!
+//! `keys` declares each setting once, and `flink` lists the Flink keys that are accepted without
+//! effect. `docs/settings.md` is generated from both.
 
 mod flink;
 mod keys;
@@ -20,44 +23,45 @@ use self::keys::{
 };
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
-/// What arithmetic does whose result does not fit its type.
+/// The behaviour of arithmetic on overflow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Overflow {
-    /// It fails.
+    /// The query fails.
     Error,
-    /// Whole numbers wrap around; decimals cannot and fail.
+    /// Integers wrap around. Decimal overflow is still an error.
     Wrap,
 }
 
-/// Who answers queries.
+/// The choice of the engine that runs queries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RuntimeMode {
-    /// Jobs of streams.
+    /// Queries run as streaming jobs.
     Streaming,
-    /// DataFusion, once all rows are there.
+    /// Queries run on DataFusion's batch engine.
     Batch,
-    /// DataFusion where all rows are in files, and where streams do not support what ends.
+    /// The batch engine runs queries over plain files, and bounded queries that streaming does not
+    /// support.
     Automatic,
 }
 
-/// Names of UTC beside those that offsets may follow.
+/// Names of UTC that cannot be followed by an offset.
 const UTC: &[&str] = &["UCT", "UNIVERSAL", "ZULU", "GREENWICH"];
 
-/// Values of settings, all valid. Settings without one have their default.
+/// The validated settings of a session. A setting that was not set has its default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     values: BTreeMap<&'static str, String>,
-    /// What holds in place of `parallelism.default`.
+    /// Overrides `parallelism.default`.
     fixed_parallelism: Option<usize>,
 }
 
-/// Why a setting was refused.
+/// The error for an unknown setting or an invalid value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct InvalidSetting {
-    /// Key, value and what was expected.
+    /// The key, the value and what was expected.
     pub message: String,
-    /// The key that was probably meant.
+    /// A hint, such as the key that was probably meant.
     pub help: Option<String>,
 }
 
@@ -68,20 +72,20 @@ impl From<InvalidSetting> for SqlError {
     }
 }
 
-/// What setting a value has done, in words for people.
+/// The result of a successful SET, with a message for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SetOutcome {
-    /// The value holds from now on.
+    /// The value is now in effect.
     Holds(String),
-    /// Nothing depends on it.
+    /// The setting was accepted for compatibility with Flink and has no effect.
     MakesNoDifference(String),
 }
 
 impl Settings {
-    /// Sets a value. Settings of Flink's that nothing here depends on are taken, too.
+    /// Sets a value. Flink settings that have no effect in Rainstorm are accepted too.
     ///
     /// # Errors
-    /// Where there is no such key, or it does not take such a value.
+    /// If the key is unknown or the value is invalid.
     pub fn set(&mut self, key: &str, value: &str) -> Result<SetOutcome, InvalidSetting> {
         if let Some(accepted) = flink::accept(key, value) {
             return accepted.map(SetOutcome::MakesNoDifference);
@@ -103,10 +107,10 @@ impl Settings {
         Ok(SetOutcome::Holds(format!("{} set to {value}", key.name)))
     }
 
-    /// Puts a setting back to its default.
+    /// Restores the default of a setting.
     ///
     /// # Errors
-    /// Where there is no such key.
+    /// If the key is unknown.
     pub fn reset(&mut self, key: &str) -> Result<(), InvalidSetting> {
         if flink::is_known(key) {
             return Ok(());
@@ -116,25 +120,25 @@ impl Settings {
         Ok(())
     }
 
-    /// Puts all settings back to their defaults.
+    /// Restores the defaults of all settings.
     pub fn reset_all(&mut self) {
         self.values.clear();
     }
 
-    /// Returns the value of a setting as text.
+    /// Returns the value of a setting as a string.
     ///
     /// # Errors
-    /// Where there is no such key.
+    /// If the key is unknown.
     pub fn get(&self, key: &str) -> Result<&str, InvalidSetting> {
         find(key).map(|key| self.text(key.name, key.default))
     }
 
-    /// Returns key, value and description of all settings, sorted by key.
+    /// Returns the key, value and description of every setting.
     pub fn list(&self) -> impl Iterator<Item = (&'static str, &str, &'static str)> {
         KEYS.iter().map(|key| (key.name, self.text(key.name, key.default), key.description))
     }
 
-    /// Returns the words that a setting takes; none where it takes other values.
+    /// Returns the keywords that a setting accepts, or none if its values are not keywords.
     #[must_use]
     pub fn choices(key: &str) -> &'static [&'static str] {
         match find(key).map(|key| key.kind) {
@@ -143,7 +147,7 @@ impl Settings {
         }
     }
 
-    /// Returns the settings that differ from their defaults, for [`set`](Self::set) elsewhere.
+    /// Returns the settings that were set explicitly, to be replayed with [`set`](Self::set).
     pub fn changed(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.values.iter().map(|(key, value)| (*key, value.as_str()))
     }
@@ -154,12 +158,12 @@ impl Settings {
         self.fixed_parallelism.or_else(|| self.value(PARALLELISM).parse().ok())
     }
 
-    /// Gives jobs this parallelism, whatever a script sets.
+    /// Forces the parallelism of jobs, overriding any SET in a script.
     pub fn fix_parallelism(&mut self, parallelism: usize) {
         self.fixed_parallelism = Some(parallelism);
     }
 
-    /// Tells whether jobs follow the slots that there are: `jobmanager.scheduler`.
+    /// Tells whether `jobmanager.scheduler` makes jobs rescale with the available slots.
     #[must_use]
     pub fn adapts(&self) -> bool {
         self.value(SCHEDULER).eq_ignore_ascii_case("adaptive")
@@ -194,7 +198,7 @@ impl Settings {
         }
     }
 
-    /// Returns what a job needs to know.
+    /// Returns the settings that a job graph carries.
     ///
     /// # Panics
     /// Never: values are checked when they are set.
@@ -255,7 +259,7 @@ impl Settings {
 }
 
 impl Kind {
-    /// Succeeds, or tells what is expected.
+    /// Validates a value. The error describes the expected values.
     fn check(self, value: &str) -> Result<(), String> {
         let valid = match self {
             Self::String => true,

@@ -1,4 +1,7 @@
-//! GROUP BY and DISTINCT: per window where a window is among the keys, else without end.
+//! Properties of GROUP BY and DISTINCT.
+//!
+//! An aggregation with a window among its keys emits once per window. Any other one keeps every
+//! group.
 
 use datafusion::logical_expr::{Aggregate, Expr, GroupingSet};
 use rainstorm_engine::graph::{ChangelogMode, Emit};
@@ -8,17 +11,17 @@ use super::property::{
 };
 use super::rules::column_of;
 
-/// The window that rows are grouped by.
+/// The window by which an aggregation groups.
 #[derive(Debug)]
 pub(crate) struct GroupWindow {
     pub(crate) window: RowWindow,
-    /// Which of the window's columns each grouping expression is, `None` for a key.
+    /// The window column that each grouping expression is, or `None` for an ordinary key.
     pub(crate) parts: Vec<Option<WindowPart>>,
 }
 
 impl GroupWindow {
-    /// Finds the window among an aggregate's grouping expressions. Of several it is the one that
-    /// was cut first: it ends first, and the others contain it.
+    /// Finds the window among the grouping expressions. If there are several, it is the innermost
+    /// one, which closes first.
     pub(crate) fn of(aggregate: &Aggregate, input: &Properties) -> Option<Self> {
         Self::among(&grouping_columns(aggregate), input)
     }
@@ -51,7 +54,7 @@ fn grouping_columns(aggregate: &Aggregate) -> Vec<Option<usize>> {
     aggregate.group_expr.iter().map(|expr| column_of(expr, schema)).collect()
 }
 
-/// Tells when groups without a window are emitted.
+/// Returns when an aggregation without a window emits its groups.
 pub(crate) fn emission(keys: usize, calls: usize, input: &Properties, results: Results) -> Emit {
     if keys > 0 && calls == 0 && input.changes == ChangelogMode::AppendOnly {
         return Emit::First;

@@ -1,4 +1,4 @@
-//! What must hold of a whole plan before it is lowered.
+//! Checks that a rewritten plan can run as a stream.
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
@@ -13,10 +13,10 @@ use super::property::{OutputWatermark, Properties};
 use super::rules::column_of;
 use crate::error::{SqlError, SqlErrorCode, fail, unsupported};
 
-/// Checks a plan whose subqueries have become joins.
+/// Checks a plan whose subqueries have been decorrelated.
 ///
 /// # Errors
-/// `Unsupported` or `InvalidStatement`, by the name that something has in SQL.
+/// `Unsupported` or `InvalidStatement`, naming the SQL construct.
 pub(crate) fn check(root: &Derived<'_>) -> Result<()> {
     table_as_of(root, false)?;
     each(root, &mut |node| {

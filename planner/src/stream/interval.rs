@@ -1,4 +1,4 @@
-//! Bounds on the distance of two event times, read from a join's condition.
+//! Extracts the time bounds of an interval join from its predicates.
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Column, JoinSide};
@@ -9,16 +9,16 @@ use rainstorm_engine::graph::Horizon;
 use super::rules::unaliased;
 use crate::interval::floor_ms;
 
-/// What a join's condition says of the distance `left time - right time`.
+/// The inclusive bounds that a join's predicates put on `left time - right time`.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Bounds {
-    /// The left side's time, as a column of the side.
+    /// The index of the time column in the left input.
     pub(crate) left_time: usize,
-    /// The right side's time, as a column of the side.
+    /// The index of the time column in the right input.
     pub(crate) right_time: usize,
     pub(crate) lower_ms: i64,
     pub(crate) upper_ms: i64,
-    /// Conditions that the bounds do not say.
+    /// The predicates that the bounds do not imply.
     pub(crate) rest: Vec<Expr>,
 }
 

@@ -1,4 +1,4 @@
-//! Joins: against a bounded table, on the window, within an interval of time, or of all rows.
+//! The choice of a join algorithm, and the properties of joins.
 
 use datafusion::common::{JoinSide, JoinType, NullEquality};
 use datafusion::error::Result;
@@ -14,34 +14,34 @@ use super::property::{
 };
 use super::rules::{column_of, unaliased};
 
-/// How a join of streams is done.
+/// The algorithm of a streaming join.
 #[derive(Debug)]
 pub(crate) enum JoinMethod {
-    /// The right side is a table as of a processing time, which is read to its end first.
+    /// A lookup join. The right side is a bounded table, which is loaded first.
     Lookup,
-    /// Rows of the same window are joined when it is over.
+    /// A window join. The rows of a window are joined when it closes.
     Window(WindowPairs),
-    /// Rows are joined whose times lie within an interval.
+    /// An interval join. Rows match if their times are within the bounds.
     Interval(Bounds),
-    /// Rows are kept for ever: nothing says how old those are that join, or they may be taken back.
-    /// Those of one side may go, where time is bounded in one direction.
+    /// A regular join, for inputs that have no time bounds or that retract rows. It keeps all rows,
+    /// except that one side can expire if time is bounded in one direction.
     Unbounded(Option<Horizon>),
 }
 
-/// The window on which two sides are joined.
+/// The windows on which the two sides of a window join are matched.
 #[derive(Debug)]
 pub(crate) struct WindowPairs {
-    /// The equalities of the join that compare its parts, as places in `Join::on`.
+    /// The indices in `Join::on` of the equalities that compare window columns.
     pub(crate) on: Vec<usize>,
     pub(crate) left: RowWindow,
     pub(crate) right: RowWindow,
 }
 
 impl JoinMethod {
-    /// Finds out how a join is done.
+    /// Chooses the algorithm for a join.
     ///
     /// # Errors
-    /// Where columns are not where the join says.
+    /// If the join refers to a missing column.
     pub(crate) fn of(join: &Join, left: &Properties, right: &Properties) -> Result<Self> {
         if is_lookup(join) {
             return Ok(Self::Lookup);
@@ -66,12 +66,12 @@ impl JoinMethod {
     }
 }
 
-/// Tells whether a join's right side is a table as of a processing time.
+/// Tells whether the right side of a join has FOR SYSTEM_TIME AS OF.
 pub(crate) fn is_lookup(join: &Join) -> bool {
     as_of(&join.right).is_some()
 }
 
-/// Returns the time that the right side of a join is as of.
+/// Returns the time in FOR SYSTEM_TIME AS OF, if the plan is such a table.
 pub(crate) fn as_of(plan: &LogicalPlan) -> Option<&str> {
     match plan {
         LogicalPlan::SubqueryAlias(alias) => as_of(&alias.input),
@@ -81,7 +81,7 @@ pub(crate) fn as_of(plan: &LogicalPlan) -> Option<&str> {
     }
 }
 
-/// Returns the conditions of a join beside its equalities.
+/// Returns the predicates of a join other than its equi-join keys.
 pub(crate) fn conditions(join: &Join) -> Vec<Expr> {
     let all = join.filter.as_ref().map(split_conjunction).unwrap_or_default();
     all.into_iter().cloned().collect()
@@ -161,7 +161,7 @@ fn bounds(join: &Join, left: &Properties, right: &Properties) -> Result<Option<B
 /// Says what comes out of a join.
 ///
 /// # Errors
-/// Where columns are not where the join says.
+/// If the join refers to a missing column.
 pub(super) fn properties(join: &Join, left: &Properties, right: &Properties) -> Result<Properties> {
     let method = JoinMethod::of(join, left, right)?;
     let watermark = left.watermark.least(right.watermark);

@@ -1,11 +1,11 @@
-//! What is known of a plan's rows beyond their types, derived in one place.
+//! Stream properties of logical plans, and the plan nodes that only streaming has.
 //!
-//! Whether rows are taken back, which columns tell them apart, which columns are times and what
-//! the watermark says of them, what state is kept: [`derive`] computes it bottom up, by a rule for
-//! each kind of node that looks at the node and at what is known of its inputs, and at nothing
-//! else. The rules hold for plans as they are bound and as they are rewritten. Binding asks for
-//! times, the rewriting for watermarks that nobody waits for, lowering and EXPLAIN for the rest;
-//! none of them has an opinion of its own.
+//! The [`Properties`] of a node are its changelog mode, unique keys, time attributes, watermark and
+//! state. [`derive()`] computes them bottom-up, with one rule per kind of node. A rule sees only
+//! the node and the properties of its inputs, and it holds both for bound and for rewritten plans.
+//!
+//! Binding, rewriting, lowering and EXPLAIN all read these properties. None of them derives its
+//! own.
 
 mod aggregate;
 mod check;
@@ -38,7 +38,7 @@ pub(crate) use session::{FIRED_AT, SessionTable};
 pub(crate) use state_ttl::StateTtl;
 pub(crate) use top_n::TopN;
 
-/// A plan with what is known of each of its nodes.
+/// A plan node with its properties and those of its inputs.
 #[derive(Debug)]
 pub(crate) struct Derived<'a> {
     pub(crate) plan: &'a LogicalPlan,
@@ -48,8 +48,8 @@ pub(crate) struct Derived<'a> {
 }
 
 impl Derived<'_> {
-    /// Tells of each input whether somebody waits for its watermark. `above` tells whether
-    /// somebody waits for this node's.
+    /// Tells for each input whether its watermark is needed. `above` tells whether this node's
+    /// watermark is needed.
     pub(crate) fn awaited(&self, above: bool) -> Vec<bool> {
         let awaited = above || self.properties.waits;
         match self.plan {
@@ -63,22 +63,23 @@ impl Derived<'_> {
         }
     }
 
-    /// Tells whether this node or one below keeps what no watermark takes away.
+    /// Tells whether this node or one below it keeps state that no watermark frees.
     pub(crate) fn has_unbounded_state(&self) -> bool {
         matches!(self.properties.state, State::EveryKey | State::EveryRow)
             || self.inputs.iter().any(Self::has_unbounded_state)
     }
 }
 
-/// Derives what is known of a plan and its inputs.
+/// Derives the properties of every node of a plan.
 ///
 /// # Errors
-/// Where a table's options are refused, or columns are not where the plan says.
+/// If a table's options are invalid, or the plan refers to a missing column.
 pub(crate) fn derive(plan: &LogicalPlan, results: Results) -> Result<Derived<'_>> {
     derive_by(plan, &|plan, inputs| rules::properties(plan, inputs, results))
 }
 
-/// Returns what the columns of a bound plan say of time. What bounds a join may stand above it there.
+/// Returns the time attributes of a bound plan. Joins keep their inputs' time attributes here,
+/// because the predicates that bound a join may not have been pushed into it yet.
 ///
 /// # Errors
 /// As [`derive`].
@@ -90,7 +91,7 @@ pub(crate) fn times_of(plan: &LogicalPlan) -> Result<Vec<Option<TimeColumn>>> {
     Ok(derived.properties.times)
 }
 
-/// Tells whether rows of a bound plan are updated, or would be if they did not end.
+/// Tells whether a bound plan emits retractions, or would if its input were unbounded.
 ///
 /// # Errors
 /// As [`derive`].
@@ -112,7 +113,7 @@ fn derive_by<'p>(plan: &'p LogicalPlan, rule: Rule<'_>) -> Result<Derived<'p>> {
     Ok(Derived { plan, properties, inputs })
 }
 
-/// Tells what kind of time a column of a bound plan is, `None` where it is none.
+/// Returns the time attribute that a column of a bound plan is, if any.
 ///
 /// # Errors
 /// As [`derive`].

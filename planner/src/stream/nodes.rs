@@ -1,8 +1,8 @@
-//! Logical nodes that DataFusion lacks: watermarks, windowing tables, tables as of a time.
+//! Logical nodes that DataFusion lacks: watermarks, windowing table functions and temporal tables.
 //!
-//! None of them exposes functional dependencies, since a row may come once per window; each says
-//! what may be pushed below it and which of its input's columns it needs, else nothing would be
-//! pruned.
+//! None of them exposes functional dependencies, because a row may appear once per window. Each
+//! declares which predicates may be pushed below it and which input columns it needs; otherwise
+//! DataFusion would prune nothing.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -27,25 +27,26 @@ use super::session::SessionTable;
 use super::state_ttl::StateTtl;
 use super::top_n::TopN;
 
-/// The columns that a windowing table adds.
+/// The columns that a windowing table function adds.
 pub(crate) const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
 
 /// WATERMARK FOR `time` AS `expr` over a table's rows.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Hash)]
 pub(crate) struct Watermark {
     pub(crate) input: LogicalPlan,
-    /// The event time's column.
+    /// The event-time column.
     pub(crate) time: Expr,
-    /// The watermark of a row.
+    /// The expression that computes the watermark from a row.
     pub(crate) expr: Expr,
 }
 
-/// TUMBLE, HOP or CUMULATE over a table: its rows once per window, with the window's columns.
+/// TUMBLE, HOP or CUMULATE over a table. It emits each row once per window, with the window
+/// columns.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct WindowTable {
     pub(crate) input: LogicalPlan,
     pub(crate) window: Window,
-    /// The event time's column; `None` where windows are of processing time.
+    /// The event-time column, or `None` for processing-time windows.
     pub(crate) time: Option<Expr>,
     schema: DFSchemaRef,
 }
@@ -58,12 +59,12 @@ pub(crate) struct TemporalTable {
     pub(crate) time: String,
 }
 
-/// What every node of ours has beside what DataFusion asks for.
+/// A logical node of Rainstorm's, which can derive its stream properties.
 pub(crate) trait Node: UserDefinedLogicalNodeCore + sealed::Known {
-    /// Derives what is known of the node's rows from what is known of its inputs'.
+    /// Derives the node's properties from those of its inputs.
     ///
     /// # Errors
-    /// Where columns are not where the node says.
+    /// If the node refers to a missing column.
     fn properties(&self, inputs: &[&Properties], results: Results) -> Result<Properties>;
 }
 
@@ -102,7 +103,7 @@ pub(crate) fn plan_of(node: impl Node) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(node) })
 }
 
-/// Returns a plan's root where it is a node of type `T`.
+/// Downcasts the root of a plan to a node of type `T`.
 pub(crate) fn node_of<T: UserDefinedLogicalNode + 'static>(plan: &LogicalPlan) -> Option<&T> {
     match plan {
         LogicalPlan::Extension(extension) => extension.node.as_any().downcast_ref(),
@@ -310,7 +311,7 @@ impl UserDefinedLogicalNodeCore for TemporalTable {
     }
 }
 
-/// Returns how a window is cut as people read it.
+/// Formats a window shape for messages.
 pub(crate) fn describe_shape(cut: &WindowShape) -> String {
     match cut {
         WindowShape::Aligned(window) => window.to_string(),

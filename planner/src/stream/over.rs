@@ -1,4 +1,4 @@
-//! Functions OVER rows: which of them emit each row once.
+//! Properties of window functions (OVER), and the detection of those that never retract.
 
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, ScalarValue};
@@ -19,16 +19,18 @@ use rainstorm_engine::time::nanos_of_unit;
 use super::property::{OutputWatermark, Properties, State, TimeColumn};
 use super::rules::{column_of, is_processing_time, unaliased};
 
-/// Calls over insertions in the order of a time, whose frames do not reach beyond their row.
+/// Window functions over append-only input that are ordered by a time attribute, and whose frames
+/// end at or before the current row. Each row is emitted once.
 pub(crate) struct RunningCalls {
-    /// Empty where rows are taken as they arrive.
+    /// The sort keys. Empty if rows are processed in arrival order.
     pub(crate) order_by: Vec<SortExpr>,
-    /// Each as an aggregate of a frame, with what it is before that has rows.
+    /// Each call as an aggregate, with its frame and its value for an empty frame.
     pub(crate) calls: Vec<(AggregateFunction, RunningFrame, Option<ScalarValue>)>,
 }
 
 impl RunningCalls {
-    /// Recognises them. Distances are right once types are coerced.
+    /// Returns the calls of a node if all of them qualify. Frame offsets are valid only after
+    /// coercion.
     pub(crate) fn of(window: &Window, input: &Properties) -> Option<Self> {
         let calls = window.window_expr.iter().map(|expr| match unaliased(expr) {
             Expr::WindowFunction(call) => Some(&**call),
@@ -54,13 +56,13 @@ impl RunningCalls {
     }
 }
 
-/// Tells whether ordering by an expression is ordering by arrival.
+/// Tells whether ordering by an expression means ordering by arrival.
 pub(crate) fn is_arrival(expr: &Expr, schema: &DFSchema, input: &Properties) -> bool {
     is_processing_time(expr)
         || column_of(expr, schema).is_some_and(|it| input.times[it] == Some(TimeColumn::Processing))
 }
 
-/// Tells whether any part of an order is.
+/// Tells whether any sort key orders by arrival.
 pub(crate) fn goes_by_arrival(
     order_by: &[SortExpr],
     schema: &DFSchema,

@@ -1,8 +1,8 @@
-//! The words in which it is told what is known of rows.
+//! The types that describe the stream properties of a plan node.
 
 use rainstorm_engine::graph::{ChangelogMode, Window};
 
-/// Which of a window's columns a column is.
+/// One of the three columns of a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WindowPart {
     Start,
@@ -11,7 +11,7 @@ pub(crate) enum WindowPart {
 }
 
 impl WindowPart {
-    /// Returns how long after the start of a window of this length it is.
+    /// Returns the column's offset from the start of a window of this length.
     pub(crate) fn after_start_ms(self, length_ms: i64) -> i64 {
         match self {
             Self::Start => 0,
@@ -24,25 +24,26 @@ impl WindowPart {
     pub(crate) const ALL: [Self; 3] = [Self::Start, Self::End, Self::Time];
 }
 
-/// Whose time it is that a watermark tells of.
+/// The kind of time that a watermark measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TimeDomain {
-    /// The rows' own.
+    /// Event time.
     Event,
-    /// The clock's: windows of processing time, and what is built on them.
+    /// Processing time, for processing-time windows and the operators above them.
     Clock,
 }
 
-/// How a window is cut.
+/// How the bounds of a window are determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WindowShape {
-    /// As time goes, for all rows alike.
+    /// TUMBLE, HOP or CUMULATE, whose bounds are the same for all rows.
     Aligned(Window),
-    /// By the rows: it ends so long after the last one.
+    /// A session, which ends `gap_ms` after its last row.
     Session { gap_ms: i64 },
 }
 
-/// How windows are cut. Two columns of equal windows and equal values mean the same window.
+/// The shape and time domain of windows. Columns of the same kind with equal values denote the same
+/// window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct WindowKind {
     pub(crate) window: WindowShape,
@@ -50,12 +51,12 @@ pub(crate) struct WindowKind {
 }
 
 impl WindowKind {
-    /// Tells whether start, end or time alone says which window it is.
+    /// Tells whether one window column is enough to identify a window.
     pub(crate) fn one_part_names_it(self) -> bool {
         self.length_ms().is_some()
     }
 
-    /// Returns how long each window is, `None` where they differ.
+    /// Returns the length of the windows, or `None` if it varies.
     pub(crate) fn length_ms(self) -> Option<i64> {
         match self.window {
             WindowShape::Aligned(Window::Tumble { size_ms, .. } | Window::Hop { size_ms, .. }) => {
@@ -66,30 +67,31 @@ impl WindowKind {
     }
 }
 
-/// A window that a row belongs to; it may belong to several that were cut one over the other.
+/// A window that a row belongs to. With cascading windows, a row belongs to several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RowWindow {
     pub(crate) kind: WindowKind,
-    /// Tells the windows of one row apart. Numbers mean nothing beyond that.
+    /// Distinguishes the windows of one row. It has no other meaning.
     pub(crate) number: usize,
-    /// The window by whose time this one was cut, so that it contains it.
+    /// The number of the window whose `window_time` assigned this one. This window contains that
+    /// one.
     pub(crate) over: Option<usize>,
 }
 
-/// What a column's values say of time. Of all but start and processing time it holds that rows to
-/// come have values above the watermark.
+/// A time attribute. Except for `window_start` and processing time, all future rows have values
+/// above the watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TimeColumn {
     /// An event time.
     Event,
     /// PROCTIME().
     Processing,
-    /// A part of a window that the row belongs to.
+    /// A column of a window that the row belongs to.
     Window(WindowPart, RowWindow),
 }
 
 impl TimeColumn {
-    /// Returns whose time it is, where rows to come have values above the watermark.
+    /// Returns the column's time domain, if future rows have values above the watermark.
     pub(crate) fn above_watermark(self) -> Option<TimeDomain> {
         match self {
             Self::Event => Some(TimeDomain::Event),
@@ -98,7 +100,7 @@ impl TimeColumn {
         }
     }
 
-    /// Returns the window that it is a part of.
+    /// Returns the window and the part, if this is a window column.
     pub(crate) fn window(self) -> Option<(WindowPart, RowWindow)> {
         match self {
             Self::Window(part, window) => Some((part, window)),
@@ -112,21 +114,21 @@ pub(super) fn together(one: ChangelogMode, other: ChangelogMode) -> ChangelogMod
     if one == other { one } else { ChangelogMode::Retract }
 }
 
-/// How the watermark comes out of a node.
+/// How a node propagates the watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OutputWatermark {
-    /// None comes before the end.
+    /// There is no watermark before the end of the input.
     None,
-    /// As it goes in.
+    /// The watermark passes through unchanged.
     Passes(TimeDomain),
-    /// Less a length of time by which rows may lie back.
+    /// The watermark is held back, because the node emits rows with earlier times.
     Delayed(TimeDomain),
-    /// All at once, when the input has ended.
+    /// The watermark is held until the input ends.
     HeldToEnd(TimeDomain),
 }
 
 impl OutputWatermark {
-    /// Returns whose time it tells of.
+    /// Returns the watermark's time domain.
     pub(crate) fn domain(self) -> Option<TimeDomain> {
         match self {
             Self::None => None,
@@ -134,7 +136,7 @@ impl OutputWatermark {
         }
     }
 
-    /// Returns the watermark of two streams together, which is the lower of theirs.
+    /// Returns the watermark of two merged streams, which is the lower of the two.
     pub(crate) fn least(self, other: Self) -> Self {
         match (self, other) {
             _ if self.domain() != other.domain() => Self::None,
@@ -144,44 +146,43 @@ impl OutputWatermark {
     }
 }
 
-/// What an operator keeps, and for how long.
+/// The state that an operator keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
     None,
-    /// Until the watermark passes the windows.
+    /// The open windows, until the watermark passes them.
     OpenWindows,
-    /// Until the watermark says that no partner can come.
+    /// Rows, until the watermark shows that no match can arrive.
     Interval,
-    /// A bounded table.
+    /// A whole bounded table.
     Table,
-    /// For ever, unless state has a time to live.
+    /// One entry per key, indefinitely unless state has a TTL.
     EveryKey,
-    /// As `EveryKey`.
+    /// All rows, indefinitely unless state has a TTL.
     EveryRow,
-    /// As `EveryKey`, but of each key only some.
+    /// The top rows of each key, indefinitely unless state has a TTL.
     FirstRows,
 }
 
-/// What is known of the rows that come out of a node.
+/// The stream properties of a node's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Properties {
-    /// Whether rows are taken back.
+    /// Whether rows can be retracted.
     pub(crate) changes: ChangelogMode,
-    /// Sets of columns of which each tells rows apart that stand at one time; empty where none is
-    /// known. An empty set says that there is at most one row.
+    /// The known unique keys of the current rows. An empty key means that there is at most one row.
     pub(crate) upsert_keys: Vec<Vec<usize>>,
-    /// What each column says of time.
+    /// The time attribute that each column is, if any.
     pub(crate) times: Vec<Option<TimeColumn>>,
     pub(crate) watermark: OutputWatermark,
-    /// Whether the node itself waits for the watermark of its inputs.
+    /// Whether the node itself needs the watermark of its inputs.
     pub(crate) waits: bool,
     pub(crate) state: State,
-    /// Whether rows end.
+    /// Whether the output is bounded.
     pub(crate) bounded: bool,
 }
 
 impl Properties {
-    /// Says of columns that nothing is known of them.
+    /// Returns the properties of append-only rows without keys or time attributes.
     pub(crate) fn plain(columns: usize, bounded: bool) -> Self {
         Self {
             changes: ChangelogMode::AppendOnly,
@@ -194,19 +195,19 @@ impl Properties {
         }
     }
 
-    /// What is known of rows that go through a node as they are.
+    /// Returns the properties after a stateless node that passes rows through.
     pub(crate) fn passed(&self) -> Self {
         Self { waits: false, state: State::None, ..self.clone() }
     }
 
-    /// Tells whether no window of these rows is ever over. Its start and end are plain columns then, and
-    /// what is grouped by them is updated.
+    /// Tells whether windows over these rows never close. Their bounds are then ordinary columns,
+    /// and aggregations by them are updating.
     pub(crate) fn keeps_windows_open(&self) -> bool {
         self.changes == ChangelogMode::Retract
             || (!self.bounded && self.watermark == OutputWatermark::None)
     }
 
-    /// Returns the column that is this part of a window.
+    /// Returns the index of the column that holds this part of a window.
     pub(crate) fn window_column(&self, part: WindowPart, window: RowWindow) -> Option<usize> {
         let wanted = Some((part, window.number));
         self.times.iter().position(|time| {
@@ -215,7 +216,7 @@ impl Properties {
         })
     }
 
-    /// Returns a number that no window of these rows has.
+    /// Returns an unused window number.
     pub(crate) fn next_window(&self) -> usize {
         let windows = self.times.iter().filter_map(|time| time.and_then(TimeColumn::window));
         windows.map(|(_, window)| window.number + 1).max().unwrap_or(0)
@@ -236,11 +237,11 @@ impl Properties {
     }
 }
 
-/// What is asked of a query's results.
+/// The kind of output that the consumer of a query needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Results {
-    /// As they change.
+    /// Every change, as it happens.
     Changes,
-    /// Only final rows where the input ends: who takes them takes nothing back.
+    /// Only the final rows if the input is bounded, because the consumer cannot handle retractions.
     Final,
 }

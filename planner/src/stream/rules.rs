@@ -1,4 +1,4 @@
-//! One rule for each kind of node.
+//! The rules that derive stream properties, one for each kind of node.
 
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result;
@@ -13,7 +13,7 @@ use crate::inspect::describe;
 /// "the others" on purpose: a kind of node without a rule must not compile.
 ///
 /// # Errors
-/// Where a table's options are refused, or columns are not where the plan says.
+/// If a table's options are invalid, or the plan refers to a missing column.
 pub(super) fn properties(
     plan: &LogicalPlan,
     inputs: &[&Properties],
@@ -101,7 +101,7 @@ fn projected(exprs: &[Expr], schema: &DFSchema, input: &Properties) -> Propertie
     }
 }
 
-/// Returns the column that an expression is, under whatever name.
+/// Returns the index of the column that an expression is, ignoring aliases.
 pub(crate) fn column_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     match unaliased(expr) {
         Expr::Column(column) => schema.maybe_index_of_column(column),
@@ -109,7 +109,7 @@ pub(crate) fn column_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     }
 }
 
-/// Returns an expression without the names that are given to it.
+/// Strips all aliases from an expression.
 pub(crate) fn unaliased(expr: &Expr) -> &Expr {
     match expr {
         Expr::Alias(alias) => unaliased(&alias.expr),

@@ -1,4 +1,4 @@
-//! SESSION over a table: its rows, with the session that they belong to.
+//! The logical node for the SESSION table function.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -21,19 +21,19 @@ use super::property::{
 use super::rules::{column_of, only};
 use crate::inspect::internal_name;
 
-/// The last column of sessions of lines.
+/// The name of the last column of sessions over a changelog: the time at which the session fired.
 pub(crate) const FIRED_AT: &str = "time of the firing";
 
-/// Rows with the start, the end and the time of their session.
+/// SESSION over a table. It emits each row with the start, end and time of its session.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct SessionTable {
     pub(crate) input: LogicalPlan,
-    /// Each of these has sessions of its own.
+    /// The partition keys. Each key has its own sessions.
     pub(crate) keys: Vec<Expr>,
-    /// The event time's column.
+    /// The event-time column.
     pub(crate) time: Expr,
     pub(crate) gap_ms: i64,
-    /// Whether the input is the lines of a changelog, with their kinds as its last column.
+    /// Whether the input is the lines of a changelog, with the row kind as the last column.
     pub(crate) is_of_lines: bool,
     schema: DFSchemaRef,
 }
@@ -49,7 +49,7 @@ impl SessionTable {
         Ok(Self { input, keys, time, gap_ms, is_of_lines: false, schema })
     }
 
-    /// Cuts the same sessions of the rows that stand after these lines.
+    /// Returns the same sessions, computed from the lines of a changelog instead of its rows.
     pub(crate) fn of_lines(&self, lines: LogicalPlan) -> Result<Self> {
         let name = internal_name(FIRED_AT, &[lines.schema()]);
         let fired_at = Field::new(name, DataType::Timestamp(TimeUnit::Millisecond, None), false);

@@ -1,4 +1,4 @@
-//! An input with a time to live of its own.
+//! The logical node for the STATE_TTL hint.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -13,7 +13,8 @@ use super::nodes::{Node, node_of, one};
 use super::property::{Properties, Results};
 use super::rules::only;
 
-/// How long the next join or aggregation keeps what it has of these rows; zero is for ever.
+/// The TTL for the state that the next join or aggregation keeps of this input. Zero means no
+/// expiry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Hash)]
 pub(crate) struct StateTtl {
     pub(crate) input: LogicalPlan,
@@ -21,7 +22,7 @@ pub(crate) struct StateTtl {
 }
 
 impl StateTtl {
-    /// Returns what a hint says of an operator's input.
+    /// Returns the TTL that a hint sets for an operator's input.
     pub(crate) fn of(input: &LogicalPlan) -> Option<Duration> {
         match input {
             LogicalPlan::Projection(projection) => Self::of(&projection.input),

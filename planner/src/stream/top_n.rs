@@ -1,4 +1,4 @@
-//! The first rows of each key: what ROW_NUMBER() OVER (…) with a bound on the number means.
+//! The logical node for Top-N: a ranking function with an upper bound on the rank.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -17,24 +17,24 @@ use super::property::{
 };
 use super::rules::{column_of, only};
 
-/// Rows of each key whose numbers lie within bounds.
+/// The rows of each key whose rank lies within bounds.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct TopN {
     pub(crate) input: LogicalPlan,
     pub(crate) keys: Vec<Expr>,
     pub(crate) order_by: Vec<SortExpr>,
     pub(crate) ranking: Ranking,
-    /// Rows up to this number are left out.
+    /// Rows up to this rank are skipped.
     pub(crate) offset: u64,
-    /// Rows up to this number are passed on.
+    /// The highest rank that is emitted.
     pub(crate) last: u64,
-    /// The column with the number, behind those of the input; `None` where nobody looks at it.
+    /// The rank column, which follows the input's columns. `None` if the rank is not used.
     pub(crate) number: Option<FieldRef>,
     schema: DFSchemaRef,
 }
 
 impl TopN {
-    /// Makes a node; see its fields.
+    /// Creates a node from the values of its fields.
     pub(crate) fn try_new(
         input: LogicalPlan,
         (keys, order_by): (Vec<Expr>, Vec<SortExpr>),
@@ -50,13 +50,13 @@ impl TopN {
         Ok(Self { input, keys, order_by, ranking, offset, last, number, schema })
     }
 
-    /// Returns the column with the number.
+    /// Returns the rank column.
     pub(crate) fn number_column(&self) -> Option<Column> {
         self.number.as_ref().map(|number| Column::new_unqualified(number.name()))
     }
 
-    /// Finds a key that tells when no further row comes: its place among the keys, how long after it that is, and the
-    /// window that it is a part of.
+    /// Finds a window column among the keys, which makes this a window Top-N. Returns the key's
+    /// index, the offset from its value to the window's last millisecond, and the window.
     pub(crate) fn window(&self, input: &Properties) -> Option<(usize, i64, RowWindow)> {
         input.watermark.domain().filter(|_| input.changes == ChangelogMode::AppendOnly)?;
         self.keys.iter().enumerate().find_map(|(place, key)| {
@@ -70,7 +70,7 @@ impl TopN {
         })
     }
 
-    /// Leaves the number out.
+    /// Returns the node without its rank column.
     pub(crate) fn without_number(&self) -> Result<Self> {
         let by = (self.keys.clone(), self.order_by.clone());
         Self::try_new(self.input.clone(), by, self.ranking, (self.offset, self.last), None)

@@ -1,4 +1,13 @@
-//! Subqueries become joins where they are selected, aggregated or filtered by. Others are moved there.
+//! Moves subqueries to the positions in which they can become joins.
+//!
+//! Only subqueries in projections, aggregations and filters are decorrelated. One in ORDER BY, OVER
+//! or ON becomes a column of the input, or a filter above an inner join.
+//!
+//! ```text
+//! Sort: (SELECT …)          Sort: v
+//!   input             =>      Projection: *, (SELECT …) AS v
+//!                               input
+//! ```
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,11 +27,8 @@ use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
-/// Makes columns of the subqueries in ORDER BY, OVER and ON, and of volatile values that are looked for in one: joins
-/// would draw these more than once for a row, or once for all.
-///
-/// # Errors
-/// None of its own.
+/// Applies the rewrite to one node. A volatile operand of IN, ANY or ALL becomes a column too,
+/// because a join would evaluate it more than once per row, or once for all rows.
 pub(crate) fn extract_subqueries(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut found = false;
     plan.apply_expressions(|expr| {
@@ -104,7 +110,8 @@ fn select(value: &mut Expr, inputs: &mut [LogicalPlan]) -> Result<bool> {
     Ok(true)
 }
 
-/// Returns the columns of a value, each once, with those by which its subqueries are correlated.
+/// Returns the distinct columns that an expression reads, including the outer references of its
+/// subqueries.
 pub(crate) fn columns_of(value: &Expr) -> Vec<Column> {
     let mut columns = BTreeSet::new();
     // The visitor does not fail.

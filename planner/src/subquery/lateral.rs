@@ -1,7 +1,12 @@
-//! `t CROSS JOIN UNNEST(t.tags) AS u (tag)`: each row of the left side once for each element.
+//! Rewrites `t CROSS JOIN UNNEST(t.tags) AS u (tag)` to an UNNEST over the left side.
 //!
-//! DataFusion binds it as a join with a subquery over no rows that reads the other side, and has
-//! nothing that runs it. It is an UNNEST over the left side.
+//! DataFusion binds it as a join with a correlated subquery, but has no operator that runs it.
+//!
+//! ```text
+//! Join                                Unnest: tags
+//!   t                           =>      t
+//!   Unnest: outer_ref(t.tags)
+//! ```
 
 use std::sync::Arc;
 
@@ -18,10 +23,8 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::function::Registry;
 
-/// Rewrites such a join. Others stay, and are refused where they are not supported.
-///
-/// # Errors
-/// None of its own.
+/// Applies the rewrite to one node. Other lateral joins are kept, and are rejected later if they
+/// are not supported.
 pub(crate) fn rewrite_lateral_unnest(
     plan: LogicalPlan,
     functions: &Registry,

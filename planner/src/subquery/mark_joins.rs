@@ -1,4 +1,12 @@
-//! EXISTS and IN as values: DataFusion makes joins of them in conditions only.
+//! Turns EXISTS and IN outside filters into mark joins. DataFusion decorrelates them only in
+//! filters.
+//!
+//! ```text
+//! Projection: EXISTS (q)          Projection: mark
+//!   input                   =>      LeftMark Join
+//!                                     input
+//!                                     q
+//! ```
 
 use std::sync::Arc;
 
@@ -10,8 +18,8 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
 use crate::walk::with_parts_joined;
 
-/// Makes mark joins of EXISTS and IN in what is selected or aggregated. Marks are true or false: where IN
-/// may be unknown it has become several of these before.
+/// The optimizer rule. A mark is never NULL, so an IN that can be unknown has already been split
+/// into several tests.
 #[derive(Debug)]
 pub(crate) struct MarkSubqueries;
 

@@ -1,4 +1,7 @@
-//! Decorrelation of subqueries.
+//! Decorrelation: the rules that turn subqueries into joins, or prepare them for DataFusion's
+//! rules.
+//!
+//! [`crate::analyzer`] runs all of them except [`mark_joins`], which is an optimizer rule.
 
 pub(crate) mod extract;
 pub(crate) mod lateral;

@@ -1,7 +1,8 @@
-//! Outer joins whose ON has a subquery about both sides.
+//! Decorrelates an outer join whose ON clause has a subquery that refers to both sides.
 //!
-//! Such a subquery can be asked above an inner join only. So an inner join finds the pairs of values that fulfil the
-//! condition, and the outer join is made by these (a dependent join: Neumann, Kemper 2015).
+//! Such a subquery can be evaluated only above an inner join. So an inner join of the distinct
+//! values of both sides finds the pairs that satisfy the predicate, and the outer join then matches
+//! on those pairs. This is a dependent join (Neumann and Kemper, 2015).
 
 use std::sync::Arc;
 
@@ -19,10 +20,10 @@ use crate::walk::is_subquery;
 
 const IS_PAIRED: &str = "is paired";
 
-/// Rewrites such a join. `None` for others, and where its condition is met by chance.
+/// Rewrites such a join. Returns `None` for other joins, and if the predicate is volatile.
 ///
 /// # Errors
-/// `Unsupported` where its sides might not give the same rows twice.
+/// `Unsupported` if a side might return different rows when it is evaluated twice.
 pub(crate) fn decorrelate_outer_join(join: &Join) -> Result<Option<LogicalPlan>> {
     let Some(condition) = join.filter.as_ref().filter(|it| !it.is_volatile()) else {
         return Ok(None);

@@ -1,13 +1,19 @@
-//! Conditions about subqueries as what they mean where DataFusion's joins mean less.
+//! Rewrites IN, EXISTS, ANY and ALL so that DataFusion's joins keep SQL's three-valued logic.
 //!
-//! `x IN (SELECT y …)` is unknown where no `y` is `x` and one of them is null. DataFusion makes joins
-//! of it that say true or false. That is enough where only true counts, which is for what AND and OR
-//! connect in a condition. `NOT IN` is true where no row of the query makes `y = x` true or unknown;
-//! DataFusion's anti join that takes nulls into account does so over the whole of both sides, which is
-//! not what it means where the query is correlated: there a null counts among the rows that belong
-//! together only, such as those of a window. And only the batch engine has that join.
+//! `x IN (SELECT y …)` is unknown if no `y` equals `x` and some `y` is NULL. DataFusion's joins
+//! give only true or false, which is enough under the ANDs and ORs of a filter. Elsewhere a second
+//! test finds the unknown case.
 //!
-//! A correlated query also says something where it has no rows: an aggregation has one all the same.
+//! ```text
+//! x NOT IN (SELECT y FROM t)    =>    NOT EXISTS (SELECT … FROM t WHERE (y = x) IS NOT FALSE)
+//! ```
+//!
+//! DataFusion has a null-aware anti join for NOT IN, but only the batch engine runs it. It also
+//! looks for NULLs in the whole input, which is wrong for a correlated subquery: there a NULL
+//! counts only among the correlated rows, such as those of one window.
+//!
+//! A correlated global aggregation returns one row even if no input row matches, which a join would
+//! miss. It is treated as a scalar subquery.
 
 use std::sync::Arc;
 
@@ -30,10 +36,11 @@ use crate::inspect::free_name;
 use crate::visit::Rewrite;
 use crate::walk::{each_expression, is_correlated, is_subquery};
 
-/// Rewrites the condition of a filter, and conditions that are selected or aggregated.
+/// Rewrites the subquery predicates of a filter, a projection or an aggregation.
 ///
 /// # Errors
-/// Conditions that have no type, and correlated queries whose rows are numbered or counted off.
+/// If a predicate has a type error, or a correlated subquery uses OVER, LIMIT or HAVING without
+/// GROUP BY.
 pub(crate) fn decorrelate_in_subqueries(
     plan: LogicalPlan,
     engine: Engine,
@@ -56,11 +63,8 @@ pub(crate) fn decorrelate_in_subqueries(
     predicate.map_data(|predicate| Filter::try_new(predicate, input).map(LogicalPlan::Filter))
 }
 
-/// Renames what a correlated query selects under the name of one of its table's columns: DataFusion selects those
-/// of its conditions beside it.
-///
-/// # Errors
-/// None of its own.
+/// Renames an output of a correlated subquery that has the name of one of its input columns.
+/// DataFusion adds the columns of the correlated predicates to the same projection.
 pub(crate) fn rename_shadowing_columns(mut expr: Expr) -> Result<Transformed<Expr>> {
     let (Expr::Exists(Exists { subquery, .. })
     | Expr::InSubquery(InSubquery { subquery, .. })

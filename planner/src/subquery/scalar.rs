@@ -1,4 +1,12 @@
-//! A query as a value is joined to the rows of a stream: when the value changes, they do.
+//! Turns uncorrelated scalar subqueries into joins, so that a stream's rows are updated when the
+//! value changes.
+//!
+//! ```text
+//! Filter: a > (SELECT MAX(b) FROM t)          Filter: a > m
+//!   input                               =>      Join: true
+//!                                                 input
+//!                                                 Aggregate: MAX(b) AS m
+//! ```
 
 use std::sync::Arc;
 
@@ -14,10 +22,7 @@ use crate::walk::with_parts_joined;
 
 const ROWS: &str = "rows of a subquery";
 
-/// Makes joins of a node's queries that are not correlated; DataFusion does so of the others.
-///
-/// # Errors
-/// None of its own.
+/// Applies the rewrite to one node. DataFusion's own rule handles correlated scalar subqueries.
 pub(crate) fn join_scalar_subqueries(
     plan: LogicalPlan,
     functions: &Registry,
@@ -57,7 +62,8 @@ fn joined(
     Ok((Expr::Column(Column::new_unqualified(name)), joined.build()?))
 }
 
-/// Tells whether an aggregation gathers the rows of a query that may have one at most.
+/// Tells whether an aggregation collects the rows of a scalar subquery, which may return at most
+/// one.
 pub(crate) fn collects_scalar_subquery(aggregate: &Aggregate) -> bool {
     // Only a key can have a name that a user chose.
     aggregate.group_expr.is_empty() && aggregate.schema.has_column_with_unqualified_name(ROWS)

@@ -1,4 +1,4 @@
-//! Options of tables, of CREATE TABLE and of hints.
+//! Validation of table options, from CREATE TABLE or from a hint.
 
 mod path;
 
@@ -13,10 +13,10 @@ use crate::error::{SqlError, SqlErrorCode, SqlErrors};
 use crate::session::QueryContext;
 use crate::statement::{ColumnClause, TableOption};
 
-/// Checks the options that a hint gives a table for one use, and makes its path absolute.
+/// Validates the options of a hint on a table, and makes a `path` among them absolute.
 ///
 /// # Errors
-/// `InvalidOption`, as where the table is created with them.
+/// `InvalidOption`, as for the same options in CREATE TABLE.
 pub(crate) fn check_hint(
     context: QueryContext<'_>,
     table: &TableDefinition,
@@ -56,10 +56,11 @@ pub(crate) fn check_hint(
     check_options(&table.with_options(options), options, &[], span)
 }
 
-/// Asks the connector whether it takes the table's options, of which some are written here.
+/// Validates a table's options with its connector. `options` and `columns` supply positions for
+/// errors.
 ///
 /// # Errors
-/// `InvalidOption`, at the option or column that it is about, else at the whole.
+/// `InvalidOption`, at the option or column concerned, or else at `whole`.
 pub(crate) fn check_options(
     table: &TableDefinition,
     options: &[TableOption],

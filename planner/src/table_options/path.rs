@@ -1,7 +1,7 @@
-//! Paths of tables' files as absolute URLs.
+//! Conversion of the `path` option to an absolute URL.
 
-/// Makes a path a URL: one that has a scheme stays, or gets the slashes that it lacks (`sdfs:/x`),
-/// others are files below `base`.
+/// Converts a path to a URL. A path with a scheme only gets any missing slashes (`sdfs:/x`). Any
+/// other path is a local file, relative to `base`.
 pub(crate) fn absolute_url(path: &str, base: &str) -> String {
     // The standard input is nowhere.
     if path == "-" {

@@ -1,8 +1,9 @@
-//! Walks through syntax trees, plans and expressions.
+//! Traversals of syntax trees, plans and expressions.
 //!
-//! Those of sqlparser and DataFusion are compiled through all types of a tree anew for each visitor
-//! and each rule: that was more than half of what there was to compile of this crate. Here visitors and
-//! rules are behind pointers, which makes it one walk of each kind.
+//! The traversals of sqlparser and DataFusion are generic, so each visitor or rule instantiates
+//! them again for every node type. That made up more than half of the code generated for this
+//! crate. These wrappers call visitors and rules through trait objects, so each traversal is
+//! compiled once.
 
 mod cancel;
 
@@ -91,7 +92,7 @@ walk! {
     }
 }
 
-/// Shows a function all expressions of a tree, outer ones first.
+/// Calls a function on every expression of a tree, in pre-order.
 pub(crate) fn visit_expressions<B>(
     node: &impl Visit,
     look: impl FnMut(&Expr) -> ControlFlow<B>,
@@ -109,7 +110,7 @@ pub(crate) fn visit_expressions<B>(
     visit(node, &mut Expressions(look))
 }
 
-/// Lets a function change all expressions of a tree, inner ones first.
+/// Lets a function modify every expression of a tree, in post-order.
 pub(crate) fn change_expressions(node: &mut impl VisitMut, change: impl FnMut(&mut Expr)) {
     struct Expressions<F>(F);
 
@@ -125,21 +126,21 @@ pub(crate) fn change_expressions(node: &mut impl VisitMut, change: impl FnMut(&m
     let _ = visit_mut(node, &mut Expressions(change));
 }
 
-/// Rewrites of what is planned.
+/// Cancellable rewrites of logical plans and expressions.
 pub(crate) trait Rewrite: Sized {
-    /// Applies a rule to each part, from the leaves up.
+    /// Applies a rule to every node, bottom-up.
     ///
     /// # Errors
-    /// Those of the rule.
+    /// If the rule fails.
     fn rewrite_up(
         self,
         rule: impl FnMut(Self) -> Result<Transformed<Self>>,
     ) -> Result<Transformed<Self>>;
 
-    /// Applies a rule to each part, from the root down.
+    /// Applies a rule to every node, top-down.
     ///
     /// # Errors
-    /// Those of the rule.
+    /// If the rule fails.
     fn rewrite_down(
         self,
         rule: impl FnMut(Self) -> Result<Transformed<Self>>,

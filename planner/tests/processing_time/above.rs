@@ -1,5 +1,5 @@
-//! What stands on windows of processing time, over input without end: it gives its rows when the
-//! clock has passed their window, and not only at the end.
+//! Operators above processing-time windows over unbounded input. They must emit when the clock
+//! passes the window, and not only at the end of the input.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Windows of processing time on a simulated clock, against a plain reference: the events are handed
-//! out at a pace, so that it is known in which window each falls.
+//! Compares processing-time windows on a simulated clock with a simple reference. Events arrive at
+//! a fixed rate, so the window of each is known.
 
 #![expect(clippy::unwrap_used, reason = "these are tests")]
 

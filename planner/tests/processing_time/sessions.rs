@@ -1,4 +1,4 @@
-//! Sessions of processing time, over input without end.
+//! Processing-time sessions over unbounded input.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
-//! Tables whose lines are changes.
+//! Plans the scan of a changelog table, whose lines are changes and not rows.
+//!
+//! A retract changelog becomes a sum of weights for each distinct row. An upsert table becomes the
+//! last line of each key. Neither depends on the order in which the lines are read.
 
 use datafusion::common::Column;
 use datafusion::common::tree_node::TreeNode;
@@ -24,9 +27,6 @@ const AGE: &str = "age of the change";
 /// Returns the rows that stand after all changes: each as often as it has come and was not taken back.
 /// The order of the lines does not count, so they are read like those of any table, and a row that is taken
 /// back before it has come waits for that.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<LogicalPlanBuilder> {
     let mut row: Vec<Expr> = lines.schema().iter().map(Expr::from).collect();
     let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(0)]);
@@ -51,14 +51,15 @@ fn standing(
         .project(row)
 }
 
-/// Tells whether an aggregation is that of [`rows`].
+/// Tells whether an aggregation is the sum of weights that [`rows`] builds.
 pub(crate) fn counts_copies(aggregate: &Aggregate) -> bool {
     let is_weight =
         |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(it) if it.name() == CHANGE_WEIGHT));
     aggregate.aggr_expr.iter().any(|call| call.exists(is_weight).unwrap_or(false))
 }
 
-/// Tells whether a node is the one that makes rows of a table's lines, which Flink calls ChangelogNormalize.
+/// Tells whether a node turns the lines of a changelog into rows, like Flink's
+/// `ChangelogNormalize`.
 pub(crate) fn normalizes(plan: &LogicalPlan) -> bool {
     match plan {
         LogicalPlan::Aggregate(sum) => counts_copies(sum),
@@ -79,9 +80,6 @@ fn reads_upserts(plan: &LogicalPlan) -> bool {
 
 /// Returns the rows that stand after all upserts: the last line of each key, unless it is a deletion. Lines say where
 /// they stand, so they too may be read in any order.
-///
-/// # Errors
-/// None of its own.
 pub(super) fn last_rows(
     lines: LogicalPlanBuilder,
     key: &[String],

@@ -1,7 +1,8 @@
-//! Sessions over a changelog that has a watermark.
+//! Session windows over a changelog table that has a watermark.
 //!
-//! Their rows come out once. A retraction may cut off a session whose end is behind the watermark, so their start and
-//! end are no times that anything could wait for; an aggregate of each session waits for the time of its firing instead.
+//! Their rows are emitted once. A retraction can shorten a session so that its end is already
+//! behind the watermark, so the session's start and end are not time attributes. An aggregation per
+//! session waits for the time at which the session fired instead.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};

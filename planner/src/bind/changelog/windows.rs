@@ -1,4 +1,7 @@
-//! Windows over a changelog that has a watermark: changes come before it, or they are late.
+//! Windows over a changelog table that has a watermark.
+//!
+//! The lines are assigned to windows and summed within each, so a window emits its final rows once.
+//! A change that arrives after the watermark is late.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -17,9 +20,6 @@ const KIND: &str = "kind of the change";
 
 /// Cuts the lines of such a table into windows in place of its rows, and adds them up in each: what stands when it is
 /// over comes out once. To all else the table has no watermark, and a row of any age may be changed.
-///
-/// # Errors
-/// None of its own.
 pub(in crate::bind) fn window_changelog_lines(
     plan: LogicalPlan,
     functions: &Registry,

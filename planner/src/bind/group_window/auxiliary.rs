@@ -1,4 +1,4 @@
-//! TUMBLE_START(…) and its relatives, which name parts of the window that a query groups by.
+//! Rewrites `TUMBLE_START(…)` and the other auxiliary functions to the columns of the group window.
 
 use std::ops::ControlFlow;
 

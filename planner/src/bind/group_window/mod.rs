@@ -1,8 +1,12 @@
-//! The older form `GROUP BY TUMBLE(ts, INTERVAL …)` as the windowing table that it means.
+//! Rewrites legacy group windows to windowing table functions.
 //!
-//! `FROM t GROUP BY k, TUMBLE(ts, i)` becomes `FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), i))
-//! GROUP BY k, window_start, window_end`, with TUMBLE_START and its relatives for the window's
-//! columns. Arroyo's `GROUP BY tumble(i)` is the same over the table's only event time.
+//! ```text
+//! FROM t                             FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), i))
+//! GROUP BY k, TUMBLE(ts, i)    =>    GROUP BY k, window_start, window_end
+//! ```
+//!
+//! `TUMBLE_START` and the other auxiliary functions become window columns. Arroyo's
+//! `GROUP BY tumble(i)` means the same over the table's only event-time column.
 
 mod auxiliary;
 

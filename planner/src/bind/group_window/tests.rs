@@ -1,3 +1,5 @@
+//! Legacy group windows and their errors.
+
 use std::sync::Arc;
 
 use rainstorm_engine::time::{ClockRef, SimulatedClock};

@@ -1,4 +1,5 @@
-//! `TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL …))` and its relatives.
+//! Plans the windowing table functions, such as
+//! `TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL …))`.
 
 mod session;
 

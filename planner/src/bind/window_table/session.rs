@@ -1,4 +1,4 @@
-//! `TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL …))`.
+//! Plans `TABLE(SESSION(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL …))`.
 
 use datafusion::error::Result;
 use datafusion::logical_expr::builder::project;

@@ -1,4 +1,4 @@
-//! Sentences that depend on what DataFusion puts into its own.
+//! Translations that need code, because they depend on the values in DataFusion's message.
 #![expect(clippy::unnecessary_wraps, reason = "entries of a table are of one type")]
 
 use rainstorm_engine::function::operator_of;

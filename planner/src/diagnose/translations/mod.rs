@@ -1,4 +1,4 @@
-//! What DataFusion's planner says, and what is said instead.
+//! The table that translates DataFusion's planner messages into ours.
 
 mod computed;
 

@@ -1,4 +1,5 @@
-//! GROUP BY: per window where the windows are among the keys, else without end.
+//! Lowers GROUP BY to a window aggregation if a window is among the keys, and else to a group
+//! aggregation.
 
 use std::sync::Arc;
 

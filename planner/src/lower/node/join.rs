@@ -1,4 +1,4 @@
-//! Joins: on the window, within an interval of time, of all rows, or against a bounded table.
+//! Lowers window joins, interval joins, regular joins and lookup joins.
 
 use std::sync::Arc;
 

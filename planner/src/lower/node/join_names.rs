@@ -1,4 +1,4 @@
-//! What joins are called in SQL.
+//! The SQL names of joins, for error messages.
 
 use datafusion::common::JoinType;
 use datafusion::logical_expr::{Join, LogicalPlan};

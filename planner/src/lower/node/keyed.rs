@@ -1,4 +1,4 @@
-//! What operators have in common that take the rows of each key and append columns to them.
+//! Shared lowering for operators that partition and order their input, and append columns to it.
 
 use arrow::datatypes::FieldRef;
 use datafusion::error::Result;

@@ -1,4 +1,5 @@
-//! What a row gets once: volatile values over updates, and its place in the order of arrival.
+//! Materializes values that a row must get only once: volatile results and its position in arrival
+//! order.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Lowering of each kind of plan node.
+//! Lowering of each kind of plan node to operators.
 
 pub(super) mod aggregate;
 pub(super) mod join;

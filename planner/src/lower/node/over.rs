@@ -1,4 +1,4 @@
-//! Functions OVER the rows of each key.
+//! Lowers window functions (OVER).
 
 use std::sync::Arc;
 

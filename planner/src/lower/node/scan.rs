@@ -1,4 +1,4 @@
-//! Sources, with what is prepared before their watermark is taken.
+//! Lowers table scans to sources, including the projections that precede their watermarks.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! SESSION over a table.
+//! Lowers the SESSION table function.
 
 use std::sync::Arc;
 

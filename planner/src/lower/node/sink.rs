@@ -1,4 +1,4 @@
-//! Where rows end.
+//! Lowers the output of a query to a table's sink or to the client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use crate::lower::relation::Relation;
 use crate::stream::{Properties, Results};
 
 impl Lowering<'_> {
-    /// Lowers a query whose rows go into a table. Its columns are the table's physical ones.
+    /// Lowers an INSERT. The plan's columns are the table's physical columns.
     ///
     /// # Errors
-    /// What of the query is not supported, and a table that does not take its changes.
+    /// If the query is not supported, or the table does not accept its changes.
     pub(crate) fn insert(
         &mut self,
         plan: &LogicalPlan,
@@ -68,11 +68,11 @@ impl Lowering<'_> {
         Ok(())
     }
 
-    /// Lowers a query in batch whose rows go into a table. Its columns are the table's physical
-    /// ones.
+    /// Lowers an INSERT whose query runs in batch mode. The query's columns are the table's
+    /// physical columns.
     ///
     /// # Errors
-    /// A table that is not written.
+    /// If the table cannot be written.
     pub(crate) fn insert_batch(
         &mut self,
         query: &Arc<BatchQuery>,
@@ -157,12 +157,11 @@ impl Lowering<'_> {
         Err(fail(unsupported(self.span, message).with_help(help)))
     }
 
-    /// Lowers a query whose rows go to the client, of those that are never taken back the first
-    /// that come. Returns whether rows may be taken back, and
-    /// what tells them apart then.
+    /// Lowers a SELECT, whose rows go to the client. `first_rows` limits an append-only result.
+    /// Returns the changelog mode and the upsert key.
     ///
     /// # Errors
-    /// What of the query is not supported.
+    /// If the query is not supported.
     pub(crate) fn select(
         &mut self,
         plan: &LogicalPlan,
@@ -250,10 +249,11 @@ fn sink_of(table: &TableDefinition, overwrite: Option<&OverwriteClause>) -> Sink
     }
 }
 
-/// Tells what a table takes of a query: where insertions only or only some of all rows, final ones.
+/// Returns the kind of output that an INSERT needs. It is final rows if the table is append-only or
+/// the query has a LIMIT.
 ///
 /// # Errors
-/// `InvalidOption` where the connector refuses the table's options.
+/// `InvalidOption` if the connector rejects the table's options.
 pub(crate) fn results_for(
     table: &TableDefinition,
     first_rows: Option<LimitSpec>,
@@ -264,11 +264,8 @@ pub(crate) fn results_for(
     if is_final { Ok(Results::Final) } else { results_of(plan) }
 }
 
-/// Tells what is asked of a query: final rows where it sorts or limits some of them on its way,
-/// which takes none back.
-///
-/// # Errors
-/// None of its own.
+/// Returns the kind of output that a query needs. It is final rows if the plan has a sort or a
+/// limit, because those cannot handle retractions.
 pub(crate) fn results_of(plan: &LogicalPlan) -> Result<Results> {
     let mut picks = false;
     plan.apply_with_subqueries(|node| {

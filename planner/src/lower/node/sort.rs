@@ -1,4 +1,4 @@
-//! ORDER BY of rows that end, and LIMIT, as part of a query.
+//! Lowers ORDER BY over bounded input and LIMIT inside a query.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Subqueries that did not become joins.
+//! Rejects subqueries that decorrelation did not turn into joins.
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;

@@ -1,4 +1,4 @@
-//! The first rows of each key.
+//! Lowers Top-N.
 
 use std::sync::Arc;
 

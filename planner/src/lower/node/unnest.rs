@@ -1,4 +1,4 @@
-//! UNNEST of arrays.
+//! Lowers UNNEST of arrays.
 
 use std::sync::Arc;
 

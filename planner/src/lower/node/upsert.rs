@@ -1,4 +1,4 @@
-//! Changes for a table that has one row of each key.
+//! Lowers the conversion of changes to upserts, for a table that has one row per key.
 
 use std::sync::Arc;
 

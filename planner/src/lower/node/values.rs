@@ -1,7 +1,7 @@
-//! VALUES: rows that the query itself holds.
+//! Lowers VALUES without a connector of its own.
 //!
-//! They are numbers from 1, generated, and per column a CASE that turns a number into its value:
-//! so they need no connector of their own.
+//! A `datagen` source generates the row numbers, and one CASE per column maps each number to its
+//! value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

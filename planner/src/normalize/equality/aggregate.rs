@@ -1,4 +1,4 @@
-//! Values that are grouped, and those that aggregates pick from.
+//! Canonicalizes grouping keys, partition keys and the arguments of aggregates that compare values.
 
 use std::sync::Arc;
 

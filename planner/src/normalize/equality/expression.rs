@@ -1,4 +1,4 @@
-//! Comparisons in expressions.
+//! Canonicalizes the operands of comparisons and of functions that compare values.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -49,10 +49,10 @@ const OF_ELEMENTS: &[&str] = &[
 ];
 
 impl Equality {
-    /// Rewrites an expression whose parts have been.
+    /// Rewrites an expression after its children have been rewritten.
     ///
     /// # Errors
-    /// `Unsupported` where rows or arrays of intervals are compared.
+    /// `Unsupported` if rows or arrays of intervals are compared.
     pub(crate) fn canonicalize_expr(
         &self,
         expr: Expr,

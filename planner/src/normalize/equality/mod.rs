@@ -1,16 +1,14 @@
-//! Values that are equal though they are not the same.
+//! Canonicalizes values that are equal in SQL but have different representations.
 //!
-//! INTERVALs compare by their length: a month has 30 days and a day 24 hours, as in PostgreSQL.
-//! Arrow compares months, then days, then nanoseconds: 36 hours would be less than a day. So what
-//! compares or sorts intervals does so with their lengths, what groups them with intervals written
-//! in days, which are equal where lengths are, and MIN and MAX with keys that hold the interval.
+//! - Intervals compare by length, with 30-day months and 24-hour days, as in PostgreSQL. Arrow
+//!   compares months, then days, then nanoseconds, so 36 hours would be less than a day.
+//!   Comparisons and sorts therefore use the length, grouping uses the interval converted to days,
+//!   and MIN and MAX use a key that contains the interval.
+//! - 0.0 equals -0.0, and all NaNs are equal. DataFusion distinguishes the zeros everywhere except
+//!   in comparison operators, so such values are mapped to one representative first.
+//! - ROWs and arrays follow the order of ORDER BY in every function that picks among them.
 //!
-//! 0.0 and -0.0 are equal, and so are all NaN. Where DataFusion tells them apart, which is wherever
-//! it does not compare two numbers by an operator, they are made one value before.
-//!
-//! Rows and arrays have the order of ORDER BY also where DataFusion picks among them.
-//!
-//! Nothing is done twice to a plan that has been through here.
+//! The rewrite is idempotent.
 
 mod aggregate;
 mod expression;
@@ -35,7 +33,7 @@ use sqlparser::tokenizer::Span;
 use crate::error::{fail, unsupported};
 use crate::stream::unaliased;
 
-/// The functions that stand around such values.
+/// The functions that canonicalize values.
 pub(crate) struct Equality {
     length: Arc<ScalarUDF>,
     key: Arc<ScalarUDF>,
@@ -58,10 +56,10 @@ enum Equivalence {
 }
 
 impl Equality {
-    /// Finds the functions.
+    /// Looks up the functions.
     ///
     /// # Errors
-    /// Where the registry lacks them.
+    /// If the registry lacks one of them.
     pub(crate) fn new(functions: &Registry) -> Result<Self> {
         Ok(Self {
             length: functions.udf(INTERVAL_LENGTH)?,
@@ -76,10 +74,10 @@ impl Equality {
         })
     }
 
-    /// Rewrites a node whose expressions have been, in a plan whose types are coerced.
+    /// Rewrites a node of a coerced plan, after its expressions have been rewritten.
     ///
     /// # Errors
-    /// `Unsupported` where rows or arrays of intervals are compared.
+    /// `Unsupported` if rows or arrays of intervals are compared.
     pub(crate) fn canonicalize_node(&self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         match plan {
             LogicalPlan::Aggregate(aggregate) => self.of_aggregate(aggregate),
@@ -100,11 +98,11 @@ impl Equality {
         }
     }
 
-    /// Makes what OVER sorts by a length, where it is an interval or a duration, and equal floats one
-    /// value: no frame can be coerced to go with them.
+    /// Canonicalizes the sort key of an OVER clause. Intervals and durations become lengths,
+    /// because no frame offset can be coerced to their types.
     ///
     /// # Errors
-    /// `Unsupported` where rows or arrays of intervals are compared.
+    /// `Unsupported` if rows or arrays of intervals are compared.
     pub(crate) fn as_sorted(&self, key: &mut Expr, schema: &DFSchema) -> Result<bool> {
         if matches!(key.get_type(schema), Ok(DataType::Duration(_))) {
             *key = self.length_of(std::mem::take(key));
@@ -245,7 +243,7 @@ fn is_call(expr: &Expr, function: &Arc<ScalarUDF>) -> bool {
 
 /// Tells whether an expression is an interval.
 fn is_interval(expr: &Expr, schema: &DFSchema) -> bool {
-    // What has no type is complained about elsewhere.
+    // A type error is reported by a later check.
     expr.get_type(schema).is_ok_and(|data_type| is_interval_type(&data_type))
 }
 
@@ -255,7 +253,7 @@ fn is_interval(expr: &Expr, schema: &DFSchema) -> bool {
 /// `Unsupported` where they are rows or arrays that hold intervals.
 fn equivalence(expr: &Expr, schema: &DFSchema) -> Result<Option<Equivalence>> {
     refuse_holding(expr, schema)?;
-    // What has no type is complained about elsewhere.
+    // A type error is reported by a later check.
     let Ok(data_type) = expr.get_type(schema) else { return Ok(None) };
     Ok(match data_type {
         interval if is_interval_type(&interval) => Some(Equivalence::Intervals),

@@ -1,4 +1,4 @@
-//! What becomes of definitions when what they are made of changes.
+//! Stored definitions whose dependencies have changed.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What texts mean in Flink's dialect, and how deep they may be.
+//! Flink's dialect, and the limits on nesting.
 
 use super::*;
 

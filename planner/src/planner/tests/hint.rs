@@ -1,4 +1,4 @@
-//! What hints mean, and where they cannot stand.
+//! The effects of hints, and misplaced hints.
 
 use std::collections::BTreeMap;
 

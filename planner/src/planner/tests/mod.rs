@@ -1,3 +1,5 @@
+//! Planning of whole scripts: definitions, settings and the grouping of INSERTs into jobs.
+
 mod cancel;
 mod catalog;
 mod dialect;

@@ -1,4 +1,4 @@
-//! Bounds of the frames of OVER: numbers and intervals, in the one form that binding takes.
+//! Validates the offsets of OVER frames, and normalizes them to the form that binding expects.
 
 use std::cmp::Ordering;
 

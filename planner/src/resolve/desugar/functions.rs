@@ -1,4 +1,4 @@
-//! Functions that are another way to write an expression.
+//! Rewrites functions that are shorthand for another expression, such as `IF(p, a, b)` for a CASE.
 
 use datafusion::logical_expr::Operator;
 use rainstorm_engine::function::any_function;
@@ -16,7 +16,7 @@ use crate::parse::interval::multiply;
 use crate::parse::snippet;
 use crate::resolve::expression::plain_arguments;
 
-/// Names of the functions that become other expressions, each with its number of arguments.
+/// The functions that are rewritten to other expressions, each with its number of arguments.
 pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
     ("CEILING", 1),
     ("DAYOFMONTH", 1),
@@ -35,7 +35,7 @@ pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
     ("YEAR", 1),
 ];
 
-/// Functions that are another function under a name of Flink's.
+/// Flink's names for functions, each with DataFusion's name.
 pub(crate) const RENAMED_FUNCTIONS: &[(&str, &str)] =
     &[("LISTAGG", "string_agg"), ("SIGN", "signum"), ("TRUNCATE", "trunc")];
 

@@ -1,4 +1,4 @@
-//! LIKE … ESCAPE, which DataFusion knows with a backslash only.
+//! Rewrites `LIKE … ESCAPE`, because DataFusion supports only the backslash as an escape character.
 
 use rainstorm_engine::function::{LIKE_PATTERN, like_pattern};
 use sqlparser::ast::{Expr, Spanned, Value};

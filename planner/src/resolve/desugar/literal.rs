@@ -1,4 +1,4 @@
-//! Literals and casts whose types DataFusion takes for others than Flink.
+//! Rewrites literals and casts to which DataFusion would give a different type than Flink does.
 
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{

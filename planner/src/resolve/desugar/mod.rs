@@ -1,4 +1,4 @@
-//! Rewrites of syntax that DataFusion cannot bind.
+//! Rewrites Flink SQL syntax into forms that DataFusion binds correctly.
 
 pub(super) mod expansion;
 pub(super) mod frame;

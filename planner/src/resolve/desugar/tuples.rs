@@ -1,4 +1,4 @@
-//! Several values where DataFusion takes one: comparisons of `(a, b)`, and `COUNT(DISTINCT a, b)`.
+//! Rewrites comparisons of tuples such as `(a, b)`, and `COUNT(DISTINCT a, b)`, to single values.
 
 use std::ops::ControlFlow;
 

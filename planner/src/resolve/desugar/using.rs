@@ -1,7 +1,8 @@
-//! USING and NATURAL where a key is that of the right side, or of either.
+//! Rewrites USING and NATURAL in RIGHT and FULL joins.
 //!
-//! DataFusion always takes the left one. So such a join, and those after it, get an ON, and the keys' bare names are
-//! replaced by what they stand for.
+//! DataFusion always takes a merged key from the left side, which is wrong for these joins. Such a
+//! join, and every join after it, gets an explicit ON. Unqualified references to the key become the
+//! right side's column, or a COALESCE of both sides.
 
 use sqlparser::ast::{BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Spanned, Value};
 use sqlparser::tokenizer::Span;

@@ -1,6 +1,7 @@
-//! Windows that are built on named ones: `OVER (w ORDER BY …)`, `WINDOW w2 AS (w1 ROWS …)`.
+//! Expands windows that extend a named window: `OVER (w ORDER BY …)` and
+//! `WINDOW w2 AS (w1 ROWS …)`.
 //!
-//! DataFusion knows named windows, and passes over what is built on one.
+//! DataFusion supports named windows, but ignores the base of a window that extends one.
 
 use std::ops::ControlFlow;
 

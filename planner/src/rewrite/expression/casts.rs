@@ -1,8 +1,8 @@
-//! Casts that types ask for, but no value.
+//! Eliminates casts that coercion added but no value needs.
 //!
-//! A CASE that picks one of several texts gives them in the type that is wanted. And a BIGINT has
-//! at most 19 digits, DataFusion reckons with 20; what is multiplied with one then has a digit
-//! more than in Flink, and writing it into a column of Flink's type would check every row.
+//! A cast of a CASE with literal results is applied to the literals. DataFusion also treats BIGINT
+//! as 20 digits, although it has at most 19. A decimal product with a BIGINT then has one digit
+//! more than in Flink, and writing it to a column of Flink's type would check every row.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use rainstorm_engine::function::ASSIGN;
 
 use crate::inspect::comparison::compares;
 
-/// Drops a cast that becomes needless when it is done to literals, or once BIGINTs have 19 digits.
+/// Removes a cast that can be applied to literals, or that is redundant if BIGINT has 19 digits.
 pub(in crate::rewrite) fn eliminate_casts(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     if let Some(narrowed) = of_comparison(&expr, schema) {
         return Transformed::yes(narrowed);

@@ -1,7 +1,7 @@
-//! Intervals of fixed length become durations.
+//! Converts fixed-length intervals in timestamp arithmetic to durations.
 //!
-//! Arrow adds a duration to a timestamp as it adds integers, and an interval by the calendar, row
-//! by row.
+//! Arrow adds a duration to a timestamp by integer addition. It adds an interval by calendar
+//! arithmetic, row by row, which is much slower.
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::tree_node::Transformed;

@@ -1,4 +1,4 @@
-//! Which expressions can fail on some row.
+//! Determines which expressions can fail at run time.
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::tree_node::TreeNode;

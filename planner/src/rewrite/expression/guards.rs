@@ -1,10 +1,16 @@
-//! What AND, OR and CASE need not evaluate must not fail.
+//! Gives AND, OR and FILTER short-circuit semantics for operands that can fail.
 //!
-//! DataFusion evaluates the right side of an AND for all rows unless nearly all of them are told by
-//! the left one, and makes ANDs and ORs of a CASE of truth values. So where a right side can fail,
-//! it becomes the arm of a CASE, which is evaluated for its own rows alone, unless the left side is
-//! volatile, or may be null and is long: it would be written twice. This is the last thing that is
-//! done to expressions: rules before it would undo it.
+//! ```text
+//! b <> 0 AND a / b > 1    =>    CASE WHEN b <> 0 THEN a / b > 1 ELSE false END
+//! ```
+//!
+//! DataFusion evaluates the right side of an AND for all rows, unless the left side decides nearly
+//! all of them. It also rewrites a boolean CASE to ANDs and ORs. A CASE branch is evaluated only
+//! for its own rows, so a right side that can fail becomes one.
+//!
+//! If the result may be NULL, the left side has to appear twice. The guard is then omitted for a
+//! left side that is volatile or long. This must be the last rewrite of an expression, because
+//! other rules would undo it.
 
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
@@ -18,19 +24,16 @@ use crate::normalize::chains::balanced_tree;
 use crate::visit::Rewrite;
 use crate::walk::each_expression;
 
-/// What is asked of a truth value.
+/// What the consumer of a boolean expression needs to know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Demand {
-    /// Its value, which may be null.
+    /// Its value, which may be NULL.
     Value,
-    /// Whether it is true, as of a condition.
+    /// Only whether it is true, as for a predicate.
     Truth,
 }
 
-/// Guards what can fail in all expressions of an optimised plan.
-///
-/// # Errors
-/// None of its own.
+/// Guards the fallible operands in all expressions of an optimized plan.
 pub(crate) fn guard_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rewritten = plan.rewrite_up(|plan| {
         let is_condition = matches!(plan, LogicalPlan::Filter(_));
@@ -42,7 +45,7 @@ pub(crate) fn guard_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(rewritten.data)
 }
 
-/// Keeps an aggregate's argument from being evaluated for rows that its FILTER leaves out.
+/// Guards an aggregate's argument so that it is not evaluated for rows that its FILTER excludes.
 pub(crate) fn filtered(argument: Expr, filter: Option<&Expr>, schema: &DFSchema) -> Expr {
     match filter {
         Some(filter) if !filter.is_volatile() && can_fail(&argument, schema) => {
@@ -53,10 +56,7 @@ pub(crate) fn filtered(argument: Expr, filter: Option<&Expr>, schema: &DFSchema)
     }
 }
 
-/// Guards what can fail in an expression.
-///
-/// # Errors
-/// None of its own.
+/// Guards the fallible operands of an expression.
 pub(crate) fn guard_expression(expr: Expr, schema: &DFSchema, asked: Demand) -> Result<Expr> {
     let is_lazy = |part: &Expr| match part {
         Expr::BinaryExpr(binary) => is_logic(binary.op),

@@ -1,4 +1,4 @@
-//! Rewrites of single expressions.
+//! Rewrites and analyses of single expressions.
 
 pub(super) mod casts;
 pub(super) mod durations;

@@ -1,8 +1,11 @@
-//! DataFusion's elimination of what has no rows, which here goes on through watermarks and windows: a join whose
-//! condition is never true has lost its bounds with it, and would keep the watermark from all above.
+//! Propagates empty relations, including through watermarks and windows.
 //!
-//! Over the last branch of a UNION it puts a projection which refers to the UNION's columns, not to those of the branch.
-//! Conditions that are moved through it then mean a column of the table below.
+//! A join whose predicate is always false loses its time bounds with that predicate. If it stayed
+//! in the plan, it would block the watermark for all nodes above.
+//!
+//! When one branch of a UNION remains, DataFusion's rule adds a projection that refers to the
+//! UNION's columns instead of the branch's. Predicates pushed through it would then refer to the
+//! wrong column.
 
 use std::sync::Arc;
 

@@ -27,9 +27,6 @@ fn numbers(plan: &LogicalPlan, prefixes: &[&str]) -> Result<Vec<u32>> {
 }
 
 /// Returns the number after which DataFusion's counter must start.
-///
-/// # Errors
-/// None of its own.
 pub(crate) fn last_taken_number(plan: &LogicalPlan) -> Result<usize> {
     Ok(numbers(plan, &NUMBERED)?.into_iter().max().unwrap_or_default() as usize)
 }

@@ -1,4 +1,6 @@
-//! Corrected versions of DataFusion's optimizer rules.
+//! Wrappers that correct or restrict DataFusion's optimizer rules.
+//!
+//! Each module describes the behaviour of DataFusion that it works around.
 
 pub(super) mod eliminate_empty;
 pub(super) mod generated_names;

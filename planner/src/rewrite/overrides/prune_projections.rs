@@ -1,8 +1,8 @@
-//! Bounds on the expressions that result from inlining computed columns.
+//! Limits the size of the expressions that result from inlining computed columns.
 //!
 //! Filter pushdown and projection merging replace a column with its definition. Through a chain of
 //! subqueries or views, that builds expressions which are exponential in size or in planning time.
-//! A column is not inlined if the result would exceed these bounds.
+//! A column is not inlined if the result would exceed these limits.
 
 use datafusion::common::Column;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};

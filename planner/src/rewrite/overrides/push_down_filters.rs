@@ -1,10 +1,12 @@
-//! DataFusion's rule that filters rows early, but for conditions without columns and those that draw values.
+//! Filter pushdown, except for predicates that are non-deterministic or have no columns.
 //!
-//! The rule takes a condition below an aggregation if all its columns are keys, and into one side of a join
-//! if all are of that side, which also holds of one without columns. But an aggregation without keys has a
-//! row where it is given none, and a random number is drawn for each group and each pair of rows.
+//! DataFusion pushes a predicate below an aggregation if all its columns are keys, and into one
+//! side of a join if all its columns belong to that side. A predicate without columns meets both
+//! tests. But a global aggregation returns a row even for empty input, and a random value must be
+//! produced once for each group or joined pair.
 //!
-//! It is also shown conditions in a form that it does not get wrong: constants last, and no filter right above another.
+//! Predicates are also normalized to the form that the rule handles correctly: literals on the
+//! right, and adjacent filters merged.
 
 use std::sync::Arc;
 

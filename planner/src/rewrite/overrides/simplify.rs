@@ -1,7 +1,8 @@
-//! DataFusion's simplification of expressions, but for what it does to lists.
+//! Expression simplification, without DataFusion's merging of IN lists.
 //!
-//! Where two INs ask about one value, it makes one list of both as if nothing could be NULL, neither in
-//! the lists nor the value. So it does not see more than one IN at a time.
+//! DataFusion merges two IN lists over the same value as if neither the value nor any item could be
+//! NULL. If an expression has several lists, they are hidden from the rule and simplified
+//! separately.
 
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use crate::visit::Rewrite;
 /// What stands for a list, before its number.
 const HIDDEN: &str = "in_list";
 
-/// Simplifies expressions.
+/// DataFusion's `SimplifyExpressions`, with IN lists hidden from it.
 #[derive(Debug, Default)]
 pub(crate) struct Simplify(SimplifyExpressions);
 

@@ -1,7 +1,8 @@
-//! What tells rows apart does not tell their elements apart.
+//! UNNEST invalidates unique keys.
 //!
-//! DataFusion takes the keys of rows for keys of what UNNEST makes of them, and then leaves out
-//! DISTINCT, joins, and columns of GROUP BY and ORDER BY. While its rules run it sees no keys there.
+//! DataFusion assumes that a key of the input is also a key of the unnested rows. It then drops
+//! DISTINCT, joins, and columns of GROUP BY and ORDER BY. So the keys below an UNNEST are hidden
+//! while its rules run.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -16,10 +17,10 @@ use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalN
 use crate::stream::node_of;
 use crate::visit::Rewrite;
 
-/// Applies `rules` to a plan whose UNNESTs know no keys.
+/// Applies `rules` with the keys below every UNNEST hidden.
 ///
 /// # Errors
-/// Those of the rules.
+/// If a rule fails.
 pub(in crate::rewrite) fn hide_unnest_keys(
     plan: LogicalPlan,
     rules: impl FnOnce(LogicalPlan) -> Result<LogicalPlan>,
