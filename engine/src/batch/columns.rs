@@ -15,7 +15,10 @@ use crate::{Error, Result};
 /// `Internal` if the column is not a timestamp.
 pub(crate) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     let DataType::Timestamp(unit, _) = column.data_type() else {
-        return Err(Error::Internal(format!("an event time is a {}", column.data_type())));
+        return Err(Error::Internal(format!(
+            "the event time has type {}, not a timestamp",
+            column.data_type()
+        )));
     };
     let times: PrimitiveArray<TimestampMillisecondType> = match unit {
         TimeUnit::Second => column
@@ -38,6 +41,7 @@ pub(crate) fn conform(column: ArrayRef, field: &Field) -> Result<ArrayRef> {
     if column.data_type() == field.data_type() {
         return Ok(column);
     }
-    cast(&column, field.data_type())
-        .map_err(|error| Error::compute(format!("give {} its type", field.name()), error))
+    cast(&column, field.data_type()).map_err(|error| {
+        Error::compute(format!("cast {} to its declared type", field.name()), error)
+    })
 }

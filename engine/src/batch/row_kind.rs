@@ -27,7 +27,9 @@ impl RowKind {
             Some("-U") => Ok(Self::UpdateBefore),
             Some("+U") => Ok(Self::UpdateAfter),
             Some("-D") => Ok(Self::Delete),
-            other => exec_err!("a change is +I, -U, +U or -D, not {}", other.unwrap_or("NULL")),
+            other => {
+                exec_err!("invalid row kind {}: expected +I, -U, +U or -D", other.unwrap_or("NULL"))
+            }
         }
     }
 

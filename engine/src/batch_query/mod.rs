@@ -106,7 +106,7 @@ impl TableProvider for QueryTable {
         _: &[Expr],
         _: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        internal_err!("table '{}' is read before it was put into place", self.0.table)
+        internal_err!("table '{}' was scanned before its placeholder was replaced", self.0.table)
     }
 }
 
@@ -288,7 +288,7 @@ fn with_tables(
     let replaced = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let Some(spec) = QueryTable::spec_of(&scan.source) else {
-            return internal_err!("table '{}' is no table of a query", scan.table_name);
+            return internal_err!("table '{}' is not a QueryTable", scan.table_name);
         };
         let table = BatchTable::new(spec.clone(), connectors.clone(), Arc::clone(skipped_rows))
             .map_err(|error| DataFusionError::External(Box::new(error)))?;

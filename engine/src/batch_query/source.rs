@@ -60,7 +60,7 @@ impl Source for QuerySource {
         if split.position != START {
             return Err(Error::Restore {
                 what: "a query in batch mode".to_owned(),
-                reason: "it can only be started anew".to_owned(),
+                reason: "it cannot resume and must be restarted from the beginning".to_owned(),
             });
         }
         let skipped_rows = Arc::default();

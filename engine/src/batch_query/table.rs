@@ -53,7 +53,7 @@ impl BatchTable {
         skipped_rows: Arc<AtomicU64>,
     ) -> Result<Self> {
         if !connector::source(&spec, &context)?.bounded() {
-            return Err(Error::Invalid(format!("table '{}' does not end", spec.table)));
+            return Err(Error::Invalid(format!("table '{}' is unbounded", spec.table)));
         }
         Ok(Self { spec, context, skipped_rows, in_order: false })
     }
@@ -70,7 +70,8 @@ impl BatchTable {
             // The preparing operators may need columns that the query does not.
             Some(columns) if self.spec.prepare.is_empty() => {
                 let schema = self.spec.schema.project(columns);
-                let schema = schema.map_err(|error| Error::compute("narrow a table", error))?;
+                let schema = schema
+                    .map_err(|error| Error::compute("select the columns of a table", error))?;
                 let spec = SourceSpec { schema: Arc::new(schema), ..self.spec.clone() };
                 Ok((connector::source(&spec, &self.context)?, None))
             }
@@ -248,9 +249,9 @@ impl Reading {
         }
         match &self.kept {
             None => Ok(rows),
-            Some(columns) => {
-                rows.project(columns).map_err(|error| Error::compute("narrow a table", error))
-            }
+            Some(columns) => rows
+                .project(columns)
+                .map_err(|error| Error::compute("select the columns of a table", error)),
         }
     }
 }

@@ -24,7 +24,9 @@ pub(super) fn ensure(holds: bool, otherwise: impl FnOnce() -> String) -> Result<
 
 fn check_column(index: usize, schema: &Schema, what: &str) -> Result<()> {
     let columns = schema.fields().len();
-    ensure(index < columns, || format!("column {index} of {columns} as {what}"))
+    ensure(index < columns, || {
+        format!("column {index} is used as {what}, but there are {columns} columns")
+    })
 }
 
 pub(super) fn check_columns(indices: &[usize], schema: &Schema, what: &str) -> Result<()> {
@@ -69,7 +71,7 @@ fn check_stage(graph: &JobGraph, stage: &Stage) -> Result<()> {
     stage.chain.iter().try_for_each(check_operator)?;
     let is_alone = |operator: &OperatorNode| operator.spec.facts().needs == Needs::Keys(Vec::new());
     ensure(!stage.chain.iter().any(is_alone) || stage.parallelism == 1, || {
-        format!("stage {id} needs all rows together and has {} subtasks", stage.parallelism)
+        format!("stage {id} must have one subtask, but has {}", stage.parallelism)
     })?;
     check_source(stage)?;
     check_sink(stage)
@@ -82,7 +84,7 @@ fn check_source(stage: &Stage) -> Result<()> {
     })?;
     source.prepare.iter().try_for_each(check_operator)?;
     ensure(source.prepare.iter().all(|operator| operator.inputs.len() == 1), || {
-        format!("source {} prepares with several inputs", source.table)
+        format!("source {} has a preparing operator with several inputs", source.table)
     })?;
     let prepared = source.prepare.last().map_or(&source.schema, |operator| &operator.output);
     let time = source.watermark.as_ref().map(|watermark| watermark.time);
@@ -103,12 +105,12 @@ fn check_sink(stage: &Stage) -> Result<()> {
 
 fn check_operator(node: &OperatorNode) -> Result<()> {
     let (id, found, ports) = (node.id, node.inputs.len(), node.spec.facts().ports());
-    ensure(found == ports, || format!("operator {id} with {found} inputs in place of {ports}"))?;
+    ensure(found == ports, || format!("operator {id} has {found} inputs, expected {ports}"))?;
     node.spec.check(node)
 }
 
 /// Checks that an operator's output has `added` more columns than its input.
 pub(super) fn check_appended(node: &OperatorNode, added: usize) -> Result<()> {
     let (found, columns) = (node.output.fields().len(), node.inputs[0].fields().len() + added);
-    ensure(found == columns, || format!("{found} columns in place of {columns}"))
+    ensure(found == columns, || format!("an operator has {found} columns, expected {columns}"))
 }

@@ -76,7 +76,7 @@ pub(super) trait Fields: Sized {
 }
 
 pub(super) fn unknown(found: impl std::fmt::Debug) -> Error {
-    Error::Invalid(format!("job graph: {found:?} is out of place in an operator"))
+    Error::Invalid(format!("job graph: unexpected {found:?} in an operator"))
 }
 
 /// Implements [`Fields`] for a struct.

@@ -1,3 +1,5 @@
+//! Tests of the key hash and of key groups, including the values that checkpoints depend on.
+
 use std::sync::Arc;
 
 use arrow::array::{Int64Array, StringArray, StructArray};

@@ -38,7 +38,6 @@ impl Lateness {
             times.iter().enumerate().map(|(row, time)| Some(time? > passed(row))).collect();
         self.counts.late_rows += in_time.false_count() as u64;
         self.counts.untimed_rows += times.null_count() as u64;
-        filter_record_batch(rows, &in_time)
-            .map_err(|error| Error::compute("leave out late rows", error))
+        filter_record_batch(rows, &in_time).map_err(|error| Error::compute("drop late rows", error))
     }
 }

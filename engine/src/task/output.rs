@@ -43,7 +43,7 @@ impl TableWriter {
             return Err(Error::MalformedRow {
                 location: format!("insert into table '{}'", self.table),
                 reason: format!(
-                    "column '{name}' is NOT NULL, and the query gives it a NULL in row ({row})"
+                    "column '{name}' is NOT NULL, but the query produced a NULL in row ({row})"
                 ),
             });
         }
@@ -109,7 +109,7 @@ impl Outlet {
             }
             SinkTarget::Client => {
                 let client = task.client.take().ok_or_else(|| {
-                    Error::Internal("a stage that ends at a client has none".to_owned())
+                    Error::Internal("a stage with a client sink has no client".to_owned())
                 })?;
                 Ok(Self::Client(client))
             }

@@ -66,7 +66,9 @@ impl LookupJoin {
     ) -> Result<Self> {
         if !matches!(spec.join_type, JoinType::Inner | JoinType::Left) {
             let join_type = spec.join_type;
-            return Err(Error::Invalid(format!("a lookup join is inner or left, not {join_type}")));
+            return Err(Error::Invalid(format!(
+                "a lookup join must be inner or left, not {join_type}"
+            )));
         }
         Ok(Self {
             shape: JoinShape::new(node, spec.join_type, &spec.on, spec.filter.as_ref())?,
@@ -165,7 +167,7 @@ impl Operator for LookupJoin {
             return self.probe(batch, out);
         }
         if batch.weights().is_some() {
-            return Err(Error::Internal("the table of a lookup join takes rows back".to_owned()));
+            return Err(Error::Internal("the table of a lookup join has retractions".to_owned()));
         }
         if self.is_complete {
             // After a restore, the table's source may resume from a barrier that it sent before its
@@ -316,7 +318,7 @@ mod tests {
     #[test]
     fn other_joins_are_refused() {
         let spec = LookupJoinSpec { join_type: JoinType::Full, on: vec![(0, 0)], filter: None };
-        compare::expect_invalid(OperatorSpec::LookupJoin(spec), "lookup join is inner or left");
+        compare::expect_invalid(OperatorSpec::LookupJoin(spec), "must be inner or left");
     }
 
     #[tokio::test]

@@ -213,7 +213,7 @@ impl Operator for WindowJoin {
         out: &mut Output,
     ) -> Result<()> {
         if batch.weights().is_some() {
-            return Err(Error::Internal("a window join takes no retractions".to_owned()));
+            return Err(Error::Internal("WindowJoin does not accept retractions".to_owned()));
         }
         let (rows, late) = self.without_late(port, batch.rows())?;
         self.late_rows += late;

@@ -159,5 +159,5 @@ impl TimeBuffer {
 }
 
 fn failed(error: ArrowError) -> Error {
-    Error::compute("put rows in the order of their times", error)
+    Error::compute("sort rows by event time", error)
 }

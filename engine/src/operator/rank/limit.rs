@@ -49,7 +49,7 @@ impl Operator for Limit {
     ) -> Result<()> {
         let (rows, weights) = batch.into_parts();
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
-            return Err(Error::Internal("a limit takes no rows back".to_owned()));
+            return Err(Error::Internal("Limit does not accept retractions".to_owned()));
         }
         let (before, length) = (self.taken, rows.num_rows() as u64);
         self.taken = before.saturating_add(length).min(self.enough());
@@ -136,6 +136,6 @@ mod tests {
             crate::operator::testing::batch(&crate::operator::testing::schema("a:int"), "- 1");
         let mut out = Output::default();
         let refused = test.operator().process(0, batch, 0, &mut out).expect_err("a row taken back");
-        assert!(refused.to_string().contains("takes no rows back"), "{refused}");
+        assert!(refused.to_string().contains("does not accept retractions"), "{refused}");
     }
 }

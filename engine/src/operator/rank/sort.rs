@@ -132,7 +132,7 @@ impl Operator for Sort {
     ) -> Result<()> {
         let (rows, weights) = batch.into_parts();
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
-            return Err(Error::Internal("a sort takes no rows back".to_owned()));
+            return Err(Error::Internal("Sort does not accept retractions".to_owned()));
         }
         self.hold(rows)?;
         self.prune()
@@ -217,6 +217,6 @@ mod tests {
         let batch = crate::operator::testing::batch(&schema, "- 1 x");
         let mut out = Output::default();
         let refused = test.operator().process(0, batch, 0, &mut out).expect_err("a row taken back");
-        assert!(refused.to_string().contains("takes no rows back"), "{refused}");
+        assert!(refused.to_string().contains("does not accept retractions"), "{refused}");
     }
 }

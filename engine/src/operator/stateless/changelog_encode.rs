@@ -30,7 +30,7 @@ impl Transform for ChangelogEncode {
         let kinds = StringViewArray::from_iter_values(kinds.into_iter().map(RowKind::symbol));
         let columns = [&[Arc::new(kinds) as ArrayRef], batch.rows().columns()].concat();
         let lines = RecordBatch::try_new(Arc::clone(&self.schema), columns)
-            .map_err(|error| Error::compute("put kinds before changed rows", error))?;
+            .map_err(|error| Error::compute("add the row kind to changes", error))?;
         out.push(Batch::insert(lines))
     }
 }

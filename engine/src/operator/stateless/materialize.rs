@@ -172,7 +172,7 @@ impl Materialize {
 }
 
 fn failed(error: ArrowError) -> Error {
-    Error::compute("keep the values of rows", error)
+    Error::compute("store non-deterministic values", error)
 }
 
 impl Operator for Materialize {

@@ -42,7 +42,7 @@ impl Transform for Project {
         }
         // The row count is explicit because there may be no columns.
         let rows = record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
-            .map_err(|error| Error::compute("put projected columns together", error))?;
+            .map_err(|error| Error::compute("build the output of a projection", error))?;
         out.push(batch.with_rows(rows)?)
     }
 }

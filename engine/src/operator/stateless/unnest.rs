@@ -40,7 +40,7 @@ impl Unnest {
         let gathered = columns
             .collect::<Result<_, _>>()
             .and_then(|columns| RecordBatch::try_new(Arc::clone(&self.schema), columns))
-            .map_err(|error| Error::compute("repeat rows for their elements", error))?;
+            .map_err(|error| Error::compute("expand arrays into rows", error))?;
         let Some(weights) = batch.weights() else { return Ok(Batch::insert(gathered)) };
         let weights = elements.iter().map(|(row, _)| weights.value(*row));
         Batch::changes(gathered, Int8Array::from_iter_values(weights))
@@ -71,7 +71,8 @@ impl Expansion for Unnest {
         let Some((batch, (first_row, first_place))) = self.rest.take() else { return Ok(()) };
         let arrays = self.spec.arrays.iter().map(|array| batch.column(*array).as_list_opt());
         let arrays: Option<Vec<&ListArray>> = arrays.collect();
-        let arrays = arrays.ok_or_else(|| Error::Internal("UNNEST of no array".to_owned()))?;
+        let arrays = arrays
+            .ok_or_else(|| Error::Internal("the argument of UNNEST is not an array".to_owned()))?;
         let of_null = usize::from(self.spec.keeps_nulls);
         let mut elements = (first_row..batch.num_rows()).flat_map(|row| {
             let lengths = arrays.iter().map(|arrays| length(arrays, row).unwrap_or(of_null));

@@ -116,7 +116,7 @@ impl LocalWindowAggregate {
             WindowSpec::EventTime { window, .. } => window.validate()?,
             WindowSpec::Attached { .. } => {}
             WindowSpec::ProcessingTime { .. } => {
-                let message = "windows of processing time are not aggregated in two halves";
+                let message = "processing-time windows cannot be aggregated in two phases";
                 return Err(Error::Invalid(message.to_owned()));
             }
         }
@@ -146,7 +146,7 @@ impl LocalWindowAggregate {
             .map(|(column, field)| conform(column, field))
             .collect::<Result<_>>()?;
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
-            .map_err(|error| Error::compute("put partial aggregates together", error))?;
+            .map_err(|error| Error::compute("build partial aggregates", error))?;
         for first in (0..count).step_by(TARGET_BATCH_ROWS) {
             out.push_own(Batch::insert(rows.slice(first, TARGET_BATCH_ROWS.min(count - first))));
         }

@@ -204,9 +204,10 @@ impl PartialGroups {
         let (keys, mut states) = part.split_at(grouping.num_keys());
         let total = self.intern(rows, keys)?;
         for (accumulator, aggregate) in self.accumulators.iter_mut().zip(&grouping.aggregates) {
-            let (state, rest) = states
-                .split_at_checked(aggregate.state_columns())
-                .ok_or_else(|| Error::Internal("a part lacks state columns".to_owned()))?;
+            let (state, rest) =
+                states.split_at_checked(aggregate.state_columns()).ok_or_else(|| {
+                    Error::Internal("a partial aggregate has too few state columns".to_owned())
+                })?;
             states = rest;
             accumulator
                 .groups()

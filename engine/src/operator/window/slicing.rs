@@ -52,7 +52,7 @@ impl Window {
         };
         if part_ms <= 0 || size_ms <= 0 {
             return Err(Error::Invalid(format!(
-                "a window of {size_ms} ms with {part} {part_ms} ms"
+                "window lengths must be positive: {size_ms} ms with {part} {part_ms} ms"
             )));
         }
         if size_ms % part_ms != 0 {

@@ -52,7 +52,9 @@ impl WindowAssign {
             WindowSpec::EventTime { window, time } => (window, Some(time)),
             WindowSpec::ProcessingTime { window } => (window, None),
             WindowSpec::Attached { .. } => {
-                return Err(Error::Invalid("rows that carry windows get none again".to_owned()));
+                return Err(Error::Invalid(
+                    "cannot assign windows to rows that already have windows".to_owned(),
+                ));
             }
         };
         window.validate()?;

@@ -91,7 +91,7 @@ fn concat(pieces: &[(OperatorId, StateTable)]) -> Result<(OperatorId, StateTable
     if pieces.len() > 1 {
         let tables = || pieces.iter().map(|(_, table)| table);
         whole.rows = concat_batches(whole.rows.schema_ref(), tables().map(|table| &table.rows))
-            .map_err(|error| Error::compute("put deltas together", error))?;
+            .map_err(|error| Error::compute("concatenate deltas", error))?;
         if let Some(groups) = &mut whole.key_groups {
             groups.extend(tables().skip(1).flat_map(|table| table.key_groups.iter().flatten()));
         }

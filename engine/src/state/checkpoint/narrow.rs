@@ -74,7 +74,7 @@ impl NarrowColumns {
     pub(crate) fn finish(self, rows: usize) -> crate::Result<RecordBatch> {
         let (fields, columns): (Vec<_>, _) = self.0.into_iter().unzip();
         record_batch(Arc::new(Schema::new(fields)), columns, rows)
-            .map_err(|error| crate::Error::compute("put states together", error))
+            .map_err(|error| crate::Error::compute("build a state table", error))
     }
 }
 

@@ -73,7 +73,7 @@ impl StateReader {
             if stored != version && upgrader.is_none() {
                 return Err(crate::Error::Restore {
                     what: format!("state table {name}"),
-                    reason: format!("it has version {stored}, this build reads {version}"),
+                    reason: format!("it has version {stored}, but this build reads {version}"),
                 });
             }
             if table.kind != StateKind::Full {

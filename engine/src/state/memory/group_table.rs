@@ -45,8 +45,9 @@ impl GroupTable {
             None
         } else {
             let fields = keys.iter().map(|key| SortField::new(key.data_type().clone())).collect();
-            let converter = RowConverter::new(fields)
-                .map_err(|error| Error::Invalid(format!("group by these columns: {error}")))?;
+            let converter = RowConverter::new(fields).map_err(|error| {
+                Error::Invalid(format!("cannot group by these columns: {error}"))
+            })?;
             Some(converter)
         };
         Ok(Self {

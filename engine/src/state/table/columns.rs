@@ -16,7 +16,7 @@ pub(crate) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
         .map(|(index, column)| Field::new(format!("c{index}"), column.data_type().clone(), true))
         .collect();
     record_batch(Arc::new(Schema::new(fields)), columns, rows)
-        .map_err(|error| Error::compute("put states together", error))
+        .map_err(|error| Error::compute("build a state table", error))
 }
 
 /// Returns column `index` of a state table, which must be `Int64`.
@@ -26,8 +26,8 @@ pub(crate) fn numbers(rows: &RecordBatch, index: usize) -> Result<Int64Array> {
         .filter(|column| column.data_type() == &DataType::Int64)
         .map(|column| column.as_primitive::<Int64Type>().clone())
         .ok_or_else(|| Error::Restore {
-            what: "WindowAggregate".to_owned(),
-            reason: format!("state column {index} is not a number"),
+            what: "a state table".to_owned(),
+            reason: format!("column {index} is not an integer"),
         })
 }
 

@@ -1,3 +1,5 @@
+//! Tests of the order in which events travel down an operator chain.
+
 use std::sync::{Mutex, PoisonError};
 
 use super::*;

@@ -362,7 +362,7 @@ fn with_columns(
 ) -> Result<RecordBatch> {
     let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(num_rows));
     RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
-        .map_err(|error| Error::compute("put an exchange's columns together", error))
+        .map_err(|error| Error::compute("build a batch for an exchange", error))
 }
 
 #[cfg(test)]

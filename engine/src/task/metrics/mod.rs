@@ -65,17 +65,17 @@ impl TaskMetrics {
             (
                 &self.unmatched_retractions,
                 counts.unmatched_retractions,
-                "a row was taken back that never came",
+                "a retraction matched no row; check that the changelog input is complete",
             ),
             (
                 &self.expired_retractions,
                 counts.expired_retractions,
-                "a row was taken back that had expired",
+                "dropped the retraction of an expired row; a longer state TTL avoids this",
             ),
             (
                 &self.crowded_keys,
                 counts.crowded_keys,
-                "a key of a table has several rows: the last one stands",
+                "the query has several rows for one primary key; the last one wins",
             ),
         ] {
             if count > 0 && known.swap(count, Relaxed) == 0 {

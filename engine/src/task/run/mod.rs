@@ -350,7 +350,7 @@ impl Running {
         let flushed = self.clock.instant();
         let mut snapshot = self.snapshot(epoch)?;
         let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
-        tracing::debug!(epoch = epoch.0, elapsed_ms, "state handed over");
+        tracing::debug!(epoch = epoch.0, elapsed_ms, "took a snapshot");
         if let Inlet::Gate(gate) = &self.inlet {
             snapshot.alignment = gate.alignment();
         }

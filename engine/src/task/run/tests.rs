@@ -1,3 +1,5 @@
+//! Tests of the event loop of a task, on a simulated clock.
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Tests of split scheduling, idleness and watermarks in a source.
+
 use std::collections::BTreeMap;
 
 use arrow::array::{Array, TimestampMicrosecondArray, TimestampMillisecondArray};

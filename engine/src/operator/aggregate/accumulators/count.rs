@@ -52,7 +52,7 @@ impl Column for Count {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let [counts] = state else {
-            return Err(Error::Internal("a count has one column of state".to_owned()));
+            return Err(Error::Internal("COUNT expects one state column".to_owned()));
         };
         for (id, count) in ids.iter().zip(integers(counts)?.values()) {
             self.counts[*id as usize] = *count;

@@ -193,5 +193,5 @@ pub(super) fn column(
     } else {
         ScalarValue::iter_to_array(values)
     };
-    made.map_err(|error| Error::compute("put results into a column", error))
+    made.map_err(|error| Error::compute("build a column of results", error))
 }

@@ -93,7 +93,9 @@ impl<V: Values> Column for Edge<V> {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let [values, seen] = state else {
-            return Err(Error::Internal("an edge has two columns of state".to_owned()));
+            return Err(Error::Internal(
+                "FIRST_VALUE and LAST_VALUE expect two state columns".to_owned(),
+            ));
         };
         let seen = seen.as_boolean_opt().ok_or_else(|| misfit("a flag", seen))?;
         self.put(ids, std::slice::from_ref(values), |row, _| seen.value(row))

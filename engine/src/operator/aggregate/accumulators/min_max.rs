@@ -76,7 +76,7 @@ impl<V: Values> Column for MinMax<V> {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         if state.len() != 1 {
-            return Err(Error::Internal("an extreme has one column of state".to_owned()));
+            return Err(Error::Internal("MIN and MAX expect one state column".to_owned()));
         }
         self.update(ids, state, None)
     }

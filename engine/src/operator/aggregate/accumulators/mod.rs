@@ -103,7 +103,7 @@ pub(crate) fn update_filtered(
     rows.extend(taken.set_indices_u32());
     let (ids, weights) = (at(&rows, ids), weights.map(|weights| at(&rows, weights)));
     let values = take_arrays(&values, &UInt32Array::from(rows), None)
-        .map_err(|error| Error::compute("pick the rows of a FILTER", error))?;
+        .map_err(|error| Error::compute("apply the FILTER of an aggregate", error))?;
     column.update(&ids, &values, weights.as_deref())
 }
 
@@ -244,7 +244,7 @@ pub(crate) fn integers(state: &ArrayRef) -> Result<&Int64Array> {
 fn misfit(expected: &str, found: &ArrayRef) -> Error {
     Error::Restore {
         what: "GroupAggregate".to_owned(),
-        reason: format!("{expected} is expected and {} found", found.data_type()),
+        reason: format!("expected {expected}, found {}", found.data_type()),
     }
 }
 
@@ -261,7 +261,7 @@ fn lists(lengths: Vec<usize>, values: ArrayRef, counts: Vec<i64>) -> Vec<ArrayRe
 /// The inverse of [`lists`]: returns the values, their counts and the group of each.
 fn unlist(ids: &[u32], state: &[ArrayRef]) -> Result<(ArrayRef, Int64Array, Vec<u32>)> {
     let [values, counts, ..] = state else {
-        return Err(Error::Internal("a state lacks lists".to_owned()));
+        return Err(Error::Internal("accumulator state has no list columns".to_owned()));
     };
     let list = |state: &ArrayRef| {
         let list = state.as_list_opt::<i32>().ok_or_else(|| misfit("a list", state))?;

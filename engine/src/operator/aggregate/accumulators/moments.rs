@@ -171,7 +171,7 @@ impl Column for Moments {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let [sums, squares, counts @ ..] = state else {
-            return Err(Error::Internal("a state lacks its sums".to_owned()));
+            return Err(Error::Internal("accumulator state has no sum columns".to_owned()));
         };
         for (row, id) in ids.iter().enumerate() {
             let read = |sums: &ArrayRef| {

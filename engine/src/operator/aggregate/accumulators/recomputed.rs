@@ -101,7 +101,7 @@ impl Column for Recomputed {
 
     fn update(&mut self, ids: &[u32], args: &[ArrayRef], weights: Option<&[i8]>) -> Result<()> {
         let rows = StructArray::try_new(self.arguments.clone(), args.to_vec(), None)
-            .map_err(|error| Error::compute("put an aggregate's arguments together", error))?;
+            .map_err(|error| Error::compute("combine the arguments of an aggregate", error))?;
         let weight = |row: usize| weights.map_or(1, |weights| i64::from(weights[row]));
         let (kept, copies_max) = (&self.kept, self.copies_max());
         // The group, whether it is a retraction, and the row. Insertions sort first, so a value is

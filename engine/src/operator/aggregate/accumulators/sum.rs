@@ -179,7 +179,7 @@ where
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let [sums, counts] = state else {
             return Err(Error::Internal(format!(
-                "a sum has 2 columns of state, not {}",
+                "SUM expects 2 state columns, found {}",
                 state.len()
             )));
         };

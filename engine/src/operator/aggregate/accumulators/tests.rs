@@ -1,4 +1,4 @@
-//! MEDIAN is read after every row without going through the rows of its group.
+//! Tests that `MEDIAN` can be read after every row without rescanning its group.
 
 use std::sync::Arc;
 

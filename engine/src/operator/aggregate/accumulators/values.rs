@@ -145,7 +145,8 @@ impl RowValues {
             [kind] => kind.clone(),
             kinds => DataType::Struct(fields(kinds.iter().cloned())),
         };
-        let unfit = |error| Error::Invalid(format!("an aggregate of {kind}: {error}"));
+        let unfit =
+            |error| Error::Invalid(format!("cannot aggregate values of type {kind}: {error}"));
         let converter = RowConverter::new(vec![SortField::new(kind.clone())]).map_err(unfit)?;
         let rows = converter.convert_columns(&[new_null_array(&kind, 1)]).map_err(unfit)?;
         let null = rows.row(0).as_ref().into();
@@ -167,7 +168,7 @@ impl RowValues {
         let fields = fields(args.iter().map(|column| column.data_type().clone()));
         StructArray::try_new(fields, args.to_vec(), nulls)
             .map(|column| Arc::new(column) as ArrayRef)
-            .map_err(|error| Error::compute("put an aggregate's arguments together", error))
+            .map_err(|error| Error::compute("combine the arguments of an aggregate", error))
     }
 }
 

@@ -67,7 +67,7 @@ impl WindowDistinct {
         match emit_to {
             EmitTo::All => Ok((0..self.len as u32).collect()),
             EmitTo::First(_) => {
-                Err(DataFusionError::Internal("a window emits all its groups".to_owned()))
+                Err(DataFusionError::Internal("a window cannot emit only some groups".to_owned()))
             }
         }
     }
@@ -101,9 +101,9 @@ impl GroupsAccumulator for WindowDistinct {
         total_num_groups: usize,
     ) -> Result<()> {
         self.make_room(total_num_groups);
-        let lists = values[0]
-            .as_list_opt::<i32>()
-            .ok_or_else(|| DataFusionError::Internal("distinct values are no list".to_owned()))?;
+        let lists = values[0].as_list_opt::<i32>().ok_or_else(|| {
+            DataFusionError::Internal("the DISTINCT state is not a list".to_owned())
+        })?;
         self.groups.clear();
         for (group, length) in group_indices.iter().zip(lists.offsets().lengths()) {
             self.groups.extend(std::iter::repeat_n(*group as u32, length));
@@ -130,7 +130,7 @@ impl GroupsAccumulator for WindowDistinct {
         _values: &[ArrayRef],
         _opt_filter: Option<&BooleanArray>,
     ) -> Result<Vec<ArrayRef>> {
-        Err(DataFusionError::Internal("a window groups all its rows".to_owned()))
+        Err(DataFusionError::Internal("a window cannot skip partial aggregation".to_owned()))
     }
 
     fn size(&self) -> usize {

@@ -89,7 +89,7 @@ impl GroupAggregate {
     ) -> Result<Self> {
         let only_keys = spec.aggregates.is_empty() && !spec.keys.is_empty();
         if spec.emit == Emit::First && !(only_keys && spec.input == ChangelogMode::AppendOnly) {
-            let message = "new keys are emitted of insertions only, and without aggregates";
+            let message = "Emit::First requires append-only input, keys and no aggregates";
             return Err(Error::Invalid(message.to_owned()));
         }
         let input = &node.inputs[0];
@@ -185,7 +185,9 @@ impl GroupAggregate {
         }
         let weights = batch.weights().map(Int8Array::values).filter(|all| all.contains(&-1));
         if weights.is_some() && self.input == ChangelogMode::AppendOnly {
-            return Err(Error::Internal("GroupAggregate is told of insertions only".to_owned()));
+            return Err(Error::Internal(
+                "GroupAggregate received a retraction on append-only input".to_owned(),
+            ));
         }
         Ok(weights.map(|weights| weights.to_vec()))
     }
@@ -247,7 +249,7 @@ impl GroupAggregate {
         columns.extend(changes.columns);
         let count = changes.ids.len();
         let rows = record_batch(Arc::clone(&self.schema), columns, count)
-            .map_err(|error| Error::compute("put changed groups together", error))?;
+            .map_err(|error| Error::compute("build the output of GroupAggregate", error))?;
         let batch = match changes.weights {
             None => Batch::insert(rows),
             Some(weights) => Batch::changes(rows, Int8Array::from(weights))?,
@@ -312,7 +314,7 @@ impl GroupAggregate {
         let counts = group[0].as_primitive_opt::<Int64Type>();
         let emitted = group[1].as_boolean_opt();
         let (Some(counts), Some(emitted)) = (counts, emitted) else {
-            return Err(misfit("numbers of rows are expected"));
+            return Err(misfit("the row counts are missing"));
         };
         self.find(rows.num_rows(), keys, None)?;
         for (row, id) in self.ids.iter().enumerate() {
@@ -348,7 +350,7 @@ impl Operator for GroupAggregate {
         }
         if self.is_over {
             // Groups are freed after their final result.
-            return Err(Error::Internal("rows come behind the greatest watermark".to_owned()));
+            return Err(Error::Internal("rows arrived after the final watermark".to_owned()));
         }
         let mut weights = self.weights(&batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| batch.column(*key).clone()).collect();

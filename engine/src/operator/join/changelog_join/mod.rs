@@ -225,7 +225,9 @@ impl ChangelogJoin {
         let (rows, weights) = batch.into_parts();
         let weights = weights.filter(|weights| weights.values().contains(&-1));
         if weights.is_some() && !self.sides[side].retracts() {
-            return Err(Error::Internal("ChangelogJoin is told of insertions only".to_owned()));
+            return Err(Error::Internal(
+                "ChangelogJoin received a retraction on append-only input".to_owned(),
+            ));
         }
         let hashes = if rows.num_rows() == hashes.len() {
             hashes

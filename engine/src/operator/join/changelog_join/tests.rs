@@ -1,3 +1,5 @@
+//! Tests of `ChangelogJoin`.
+
 use std::collections::BTreeMap;
 
 use arrow::array::{Int8Array, UInt32Array};

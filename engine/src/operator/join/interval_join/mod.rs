@@ -379,7 +379,7 @@ impl Operator for IntervalJoin {
         out: &mut Output,
     ) -> Result<()> {
         if batch.weights().is_some() {
-            return Err(Error::Internal("an interval join takes no retractions".to_owned()));
+            return Err(Error::Internal("IntervalJoin does not accept retractions".to_owned()));
         }
         if self.backlog.push(port, batch) {
             self.begin(out)?;

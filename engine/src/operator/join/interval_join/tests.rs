@@ -1,3 +1,5 @@
+//! Tests of `IntervalJoin`.
+
 use datafusion::common::JoinType;
 use proptest::prelude::*;
 

@@ -220,7 +220,7 @@ impl JoinShape {
 
     fn output_rows(&self, columns: Vec<ArrayRef>, count: usize) -> Result<RecordBatch> {
         record_batch(self.output.clone(), columns, count)
-            .map_err(|error| Error::compute("put joined rows together", error))
+            .map_err(|error| Error::compute("build the output of a join", error))
     }
 
     /// Verifies candidate pairs, emits their output and records which rows matched. `rows` belong
@@ -348,8 +348,9 @@ impl PairFilter {
             let index = columns.binary_search(&column.index()).expect("columns were collected");
             Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as _))
         });
-        let expr =
-            narrowed.map_err(|error| Error::compute("narrow the condition of a join", error))?.data;
+        let expr = narrowed
+            .map_err(|error| Error::compute("prepare the predicate of a join", error))?
+            .data;
         let fields: Vec<_> = columns.iter().map(|column| both[*column].clone()).collect();
         let schema = Arc::new(Schema::new(fields));
         Ok(Self { expr, columns, left_columns: left.fields().len(), schema })

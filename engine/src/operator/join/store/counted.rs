@@ -70,7 +70,7 @@ impl CountedRows {
                 continue;
             }
             *count = count.checked_add(arrived.weight(row).into()).ok_or_else(|| {
-                Error::Internal("a row of a join is there more than 2^31 times".to_owned())
+                Error::Internal("a row of a join has more than 2^31 copies".to_owned())
             })?;
         }
         let mut telling = Vec::with_capacity(self.ids.len());

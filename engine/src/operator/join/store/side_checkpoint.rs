@@ -131,7 +131,7 @@ impl Saved {
         let partners = more.last().and_then(AsArray::as_primitive_opt::<UInt32Type>);
         let expected = (retracts, is_tracked, usize::from(retracts) + usize::from(is_tracked));
         if (copies.is_some(), partners.is_some(), more.len()) != expected {
-            return Err(misfit(side, "other numbers are kept with them".to_owned()));
+            return Err(misfit(side, "their count columns do not match the join".to_owned()));
         }
         Ok(Self {
             hashes: hash_keys(&rows, side.keys)?,

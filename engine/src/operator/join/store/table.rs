@@ -151,7 +151,7 @@ impl Table {
             return Ok(());
         }
         if self.len() + rows.num_rows() >= NONE as usize {
-            return Err(Error::Internal("a join's table is over 2^32 rows".to_owned()));
+            return Err(Error::Internal("a join input has more than 2^32 rows".to_owned()));
         }
         let rows = compact(rows);
         self.starts.push(self.len() as u32);

@@ -103,8 +103,9 @@ impl OverAggregate {
                 context.key_group_count,
                 context.state_ttl.filter(|_| emits),
             )?,
-            converter: RowConverter::new(fields.collect())
-                .map_err(|error| Error::Invalid(format!("compare results: {error}")))?,
+            converter: RowConverter::new(fields.collect()).map_err(|error| {
+                Error::Invalid(format!("cannot compare the results of an OVER function: {error}"))
+            })?,
             spec: spec.clone(),
             output: node.output.clone(),
             reach: spec.calls.iter().try_fold(0, |most, call| Some(reach(call)?.max(most))),
@@ -269,7 +270,9 @@ impl Operator for OverAggregate {
         let (rows, weights) = batch.into_parts();
         let weights = weights.filter(|weights| weights.values().contains(&-1));
         if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {
-            return Err(Error::Internal("OverAggregate is told of insertions only".to_owned()));
+            return Err(Error::Internal(
+                "OverAggregate received a retraction on append-only input".to_owned(),
+            ));
         }
         let ids = self.groups.find(&rows, now)?;
         let emits_changes = self.spec.emit != Emit::Final;

@@ -1,3 +1,5 @@
+//! Tests of `OverAggregate`.
+
 use datafusion::common::ScalarValue;
 use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::functions_window::lead_lag::{lag_udwf, lead_udwf};

@@ -1,3 +1,5 @@
+//! Tests of `RunningAggregate`.
+
 use chrono::{DateTime, Months};
 use datafusion::functions_aggregate::min_max::max_udaf;
 use datafusion::functions_aggregate::sum::sum_udaf;

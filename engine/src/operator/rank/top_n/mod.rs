@@ -150,7 +150,9 @@ impl Operator for TopN {
         let (mut rows, weights) = batch.into_parts();
         let weights = weights.filter(|weights| weights.values().contains(&-1));
         if weights.is_some() && self.spec.input == ChangelogMode::AppendOnly {
-            return Err(Error::Internal("TopN is told of insertions only".to_owned()));
+            return Err(Error::Internal(
+                "TopN received a retraction on append-only input".to_owned(),
+            ));
         }
         if let Some(windows) = &mut self.windows {
             rows = windows.lateness.admit(&rows)?;

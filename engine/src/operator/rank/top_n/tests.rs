@@ -1,3 +1,5 @@
+//! Tests of `TopN`.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -22,8 +22,9 @@ impl Windows {
     pub(super) fn new(spec: &TopNSpec, context: &OperatorContext) -> Result<Option<Self>> {
         let Some((time, over_after_ms)) = spec.window else { return Ok(None) };
         let key = spec.keys.iter().position(|key| *key == time);
-        let key = key
-            .ok_or_else(|| Error::Invalid("the window of a TopN is none of its keys".to_owned()))?;
+        let key = key.ok_or_else(|| {
+            Error::Invalid("the window time of a TopN must be one of its keys".to_owned())
+        })?;
         Ok(Some(Self {
             key,
             over_after_ms,

@@ -185,13 +185,13 @@ impl ChangelogSession {
         let mut columns = lines.columns().to_vec();
         columns[self.spec.kind] = Arc::new(StringViewArray::from_iter_values(kinds));
         RecordBatch::try_new(lines.schema(), columns)
-            .map_err(|error| Error::compute("make rows of changes", error))
+            .map_err(|error| Error::compute("set the row kind of changes", error))
     }
 
     fn kinds(&self, lines: &RecordBatch) -> Result<Vec<RowKind>> {
         let kinds = lines.column(self.spec.kind).as_string_view_opt();
-        let kinds =
-            kinds.ok_or_else(|| Error::Internal("kinds of changes are no texts".to_owned()))?;
+        let kinds = kinds
+            .ok_or_else(|| Error::Internal("the row kind column is not a string".to_owned()))?;
         kinds
             .iter()
             .map(RowKind::of)
@@ -207,7 +207,7 @@ impl ChangelogSession {
         now: TimestampMs,
     ) -> Result<()> {
         let lines = take_record_batch(lines, &UInt32Array::from(befores))
-            .map_err(|error| Error::compute("pick the first lines of updates", error))?;
+            .map_err(|error| Error::compute("select the -U records", error))?;
         let times = milliseconds(lines.column(self.spec.sessions.time))?;
         let ids = self.rows.find(&self.as_kind(&lines, RowKind::UpdateBefore)?, now)?;
         for (row, id) in ids.into_iter().enumerate() {

@@ -1,3 +1,5 @@
+//! Tests of `ChangelogSession`.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -82,7 +82,10 @@ impl SessionAssign {
         context: &OperatorContext,
     ) -> Result<Self> {
         if spec.gap_ms <= 0 {
-            return Err(Error::Invalid(format!("a session with a gap of {} ms", spec.gap_ms)));
+            return Err(Error::Invalid(format!(
+                "the gap of a session must be positive, not {} ms",
+                spec.gap_ms
+            )));
         }
         let input = &node.inputs[0];
         let keys: Vec<_> = spec.keys.iter().map(|key| input.fields()[*key].clone()).collect();
@@ -275,7 +278,7 @@ impl Operator for SessionAssign {
     ) -> Result<()> {
         let (rows, weights) = batch.into_parts();
         if weights.is_some_and(|weights| weights.values().contains(&-1)) {
-            return Err(Error::Internal("sessions take no rows back".to_owned()));
+            return Err(Error::Internal("SessionAssign does not accept retractions".to_owned()));
         }
         self.add(&rows, false)
     }

@@ -1,3 +1,5 @@
+//! Tests of `SessionAssign`.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests of which window aggregates are split into two phases.
+
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};

@@ -206,7 +206,7 @@ impl WindowAggregate {
             let rows = columns.iter().map(|column| column.slice(first, length));
             let rows = rows.chain(of_window.iter().map(|column| column.slice(0, length)));
             let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.collect())
-                .map_err(|error| Error::compute("put a window's results together", error))?;
+                .map_err(|error| Error::compute("build the results of a window", error))?;
             out.push_own(Batch::insert(rows));
         }
         Ok(())
@@ -260,7 +260,7 @@ fn cut(window: WindowSpec) -> Option<Window> {
 pub(crate) fn insertions(batch: Batch) -> Result<RecordBatch> {
     let (rows, weights) = batch.into_parts();
     if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
-        return Err(Error::Invalid("WindowAggregate does not take rows back".to_owned()));
+        return Err(Error::Invalid("WindowAggregate does not accept retractions".to_owned()));
     }
     Ok(rows)
 }

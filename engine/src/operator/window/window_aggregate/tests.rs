@@ -1,3 +1,5 @@
+//! Tests of `WindowAggregate`.
+
 use arrow::datatypes::DataType;
 use datafusion::functions_aggregate::array_agg::array_agg_udaf;
 use datafusion::functions_aggregate::average::avg_udaf;

@@ -53,7 +53,7 @@ pub(super) fn decode_header(bytes: &[u8]) -> Result<Header, String> {
     let header = bytes.get(..HEADER_BYTES).ok_or("it is shorter than a header")?;
     let mut fields = Fields(header);
     if fields.array::<8>()? != MAGIC {
-        return Err("it is no state file".into());
+        return Err("it is not a state file".into());
     }
     let (version, hash, features) = (fields.u16()?, fields.u16()?, fields.u32()?);
     let (index_bytes, checksum) = (fields.u32()? as usize, fields.u32()?);
@@ -62,18 +62,19 @@ pub(super) fn decode_header(bytes: &[u8]) -> Result<Header, String> {
     }
     if version > FORMAT_VERSION || features != 0 {
         return Err(format!(
-            "it has format version {version} and features {features:#x}, this build reads version {FORMAT_VERSION}"
+            "it has format version {version} and features {features:#x}, \
+             but this build reads version {FORMAT_VERSION}"
         ));
     }
     if hash != HASH_VERSION {
-        return Err(format!("its keys have hash version {hash}, this build has {HASH_VERSION}"));
+        return Err(format!("it has hash version {hash}, but this build uses {HASH_VERSION}"));
     }
     Ok(Header { index_bytes, checksum })
 }
 
 /// Reads the index; `bytes` begin right after the header.
 pub(super) fn decode(header: &Header, bytes: &[u8]) -> Result<Vec<Entry>, String> {
-    let index = bytes.get(..header.index_bytes).ok_or("it ends within its index")?;
+    let index = bytes.get(..header.index_bytes).ok_or("it is truncated within its index")?;
     if crc32c::crc32c(index) != header.checksum {
         return Err("its index is damaged".into());
     }
@@ -114,13 +115,13 @@ impl Entry {
         let operator = OperatorId(fields.u64()?);
         let name_bytes = usize::from(fields.u16()?);
         let table = String::from_utf8(fields.take(name_bytes)?.to_vec())
-            .map_err(|_| "a table's name is no text")?;
+            .map_err(|_| "a table name is not valid UTF-8")?;
         let version = fields.u16()?;
         let kind = match fields.u8()? {
             KIND_FULL => StateKind::Full,
             KIND_DELTA => StateKind::Delta { subtask: fields.u32()? },
             KIND_TOMBSTONES => StateKind::Tombstones { subtask: fields.u32()? },
-            other => return Err(format!("a table is neither full nor a delta but {other}")),
+            other => return Err(format!("a table has the unknown kind {other}")),
         };
         let keyed = fields.u8()? != 0;
         let mut groups = Vec::new();
@@ -138,13 +139,13 @@ struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], String> {
-        let (taken, rest) = self.0.split_at_checked(count).ok_or("its index is cut off")?;
+        let (taken, rest) = self.0.split_at_checked(count).ok_or("its index is truncated")?;
         self.0 = rest;
         Ok(taken)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or("its index is cut off")?;
+        let (taken, rest) = self.0.split_first_chunk().ok_or("its index is truncated")?;
         self.0 = rest;
         Ok(*taken)
     }

@@ -65,7 +65,7 @@ pub fn decode(
     let wanted = entries.into_iter().filter(|entry| selection.wants(entry));
     let table = |entry: Entry| {
         let end = entry.offset.checked_add(entry.length).filter(|end| *end <= blocks.len() as u64);
-        let end = end.ok_or_else(|| "it ends within its blocks".to_owned())?;
+        let end = end.ok_or_else(|| "it is truncated within its blocks".to_owned())?;
         let block = blocks.slice(entry.offset as usize..end as usize);
         decode_table(entry, &block, selection)
     };
@@ -89,7 +89,7 @@ pub async fn read(
     let header = index::decode_header(&front).map_err(refused)?;
     let base = (HEADER_BYTES + header.index_bytes) as u64;
     if base > size {
-        return Err(refused("it ends within its index".to_owned()));
+        return Err(refused("it is truncated within its index".to_owned()));
     }
     if base > front.len() as u64 {
         front = store.get_range(path, 0..base).await.map_err(failed)?;
@@ -102,7 +102,7 @@ pub async fn read(
         let end = start.and_then(|start| start.checked_add(entry.length));
         match start.zip(end).filter(|(_, end)| *end <= size) {
             Some((start, end)) => ranges.push(start..end),
-            None => return Err(refused("it ends within its blocks".to_owned())),
+            None => return Err(refused("it is truncated within its blocks".to_owned())),
         }
     }
     let blocks = store.get_ranges(path, &ranges).await.map_err(failed)?;
@@ -124,7 +124,7 @@ fn decode_table(
         block::decode(block).map_err(|error| broken(format!("is unreadable: {error}")))?;
     let key_groups = groups.map(|counts| take_key_groups(&mut rows, &counts));
     if key_groups.as_ref().is_some_and(|groups| groups.len() != rows.num_rows()) {
-        return Err(broken("has other rows than its index says".into()));
+        return Err(broken("does not have the row count in its index".into()));
     }
     let table = StateTable { name, version, kind, rows, key_groups };
     let wanted = table.of_key_groups(|group| selection.wants_group(operator, group));

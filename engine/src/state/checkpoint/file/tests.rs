@@ -1,3 +1,5 @@
+//! Tests of state files: round trips, selective reads and corruption.
+
 use std::sync::Arc;
 
 use arrow::array::{

@@ -44,7 +44,7 @@ fn write_table(
     blocks: &mut Vec<Bytes>,
 ) -> Result<()> {
     if u16::try_from(table.name.len()).is_err() {
-        return Err(Error::Internal(format!("a state table's name of {} bytes", table.name.len())));
+        return Err(Error::Internal(format!("a state table name has {} bytes", table.name.len())));
     }
     let num_rows = table.rows.num_rows();
     if let Some(groups) = table.key_groups.as_ref().filter(|groups| groups.len() != num_rows) {

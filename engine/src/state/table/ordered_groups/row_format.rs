@@ -82,8 +82,9 @@ impl RowFormat {
             fields.push(SortField::new(DataType::Boolean));
         }
         let converter = |fields| {
-            RowConverter::new(fields)
-                .map_err(|error| Error::Invalid(format!("order rows by these columns: {error}")))
+            RowConverter::new(fields).map_err(|error| {
+                Error::Invalid(format!("cannot order rows by these columns: {error}"))
+            })
         };
         let whole = converter(fields)?;
         let has_peers = order.has_peers;

@@ -1,3 +1,5 @@
+//! Tests of splits that are shared by several subtasks.
+
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,3 +1,5 @@
+//! Tests of `GroupAggregate` with `Emit::Final`.
+
 use super::{INPUT, count_and_sum};
 use crate::graph::OperatorSpec;
 use crate::operator::aggregate::group_aggregate::*;

@@ -1,3 +1,5 @@
+//! Tests of `GroupAggregate`, including comparisons with DataFusion's batch engine.
+
 mod final_rows;
 mod new_keys;
 mod retraction;

@@ -1,3 +1,5 @@
+//! Tests of `GroupAggregate` with `Emit::First`.
+
 use super::{INPUT, count_and_sum};
 use crate::OperatorId;
 use crate::graph::OperatorSpec;

@@ -1,4 +1,4 @@
-//! A row that was taken back leaves no trace in any aggregate, before a restore or after.
+//! Tests that a retracted row leaves no trace in any aggregate, before or after a restore.
 
 use datafusion::functions_aggregate::average::avg_udaf;
 use datafusion::functions_aggregate::bit_and_or_xor::bit_or_udaf;
