@@ -2,8 +2,8 @@
 
 mod path;
 
-use rainstorm_engine::connector::describe;
 use rainstorm_engine::connector::filesystem::{CHANGELOG_COLUMN, CHANGELOG_MODE};
+use rainstorm_engine::connector::{OptionSubject, validate};
 use sqlparser::tokenizer::Span;
 
 pub(crate) use self::path::absolute_url;
@@ -67,30 +67,23 @@ pub(crate) fn check_options(
     columns: &[ColumnClause],
     whole: Span,
 ) -> Result<(), SqlErrors> {
-    let described = describe(&table.connector, &table.connector_options());
-    let Err(error) = described else {
+    let Err(error) = validate(&table.connector, &table.connector_options()) else {
         check_changelog(table, options, whole)?;
         return check_path(table, options, whole);
     };
-    let message = error.to_string();
-    let is_named = |name: &str| message.contains(&format!("column '{name}'"));
-    let column = columns.iter().find(|column| is_named(&column.name.value));
     let option = |key: &str| options.iter().find(|option| option.key == key);
-    let named = options.iter().find(|o| message.contains(&format!("option '{}'", o.key)));
-    let span = match named {
-        Some(option) if message.contains("has no option") => option.key_span,
-        Some(option) => option.value_span,
-        None if column.is_some() => column.map_or(whole, |column| column.name.span),
-        None if message.contains("needs the option") => whole,
-        None => option("connector").map_or(whole, |option| option.value_span),
+    let span = match &error.subject {
+        OptionSubject::UnknownKey(key) => option(key).map(|option| option.key_span),
+        OptionSubject::Value(key) => option(key).map(|option| option.value_span),
+        OptionSubject::Column(name) => {
+            columns.iter().find(|column| column.name.value == *name).map(|column| column.name.span)
+        }
+        OptionSubject::MissingKey(_) => Some(whole),
+        OptionSubject::Connector => None,
     };
-    let (message, help) = match message.split_once("; did you mean ") {
-        Some((message, name)) => (message.to_owned(), Some(format!("did you mean {name}"))),
-        None => (message, None),
-    };
-    let mut refused = SqlError::at(SqlErrorCode::InvalidOption, span, message);
-    refused.help = help;
-    Err(refused.into())
+    let span = span.or_else(|| option("connector").map(|option| option.value_span));
+    let refused = SqlError::at(SqlErrorCode::InvalidOption, span.unwrap_or(whole), error.message);
+    Err(refused.with_suggestion(error.suggestion.as_deref()).into())
 }
 
 fn check_changelog(
