@@ -127,7 +127,7 @@ pub(crate) fn coerce(plan: LogicalPlan, context: QueryContext<'_>) -> Result<Log
             &|expr, _| Ok(in_lists::split_in_lists(expr)),
         ],
     )?;
-    // What a node puts around its expressions comes after what is in them.
+    // These rules wrap whole expressions, so they run after the rules for subexpressions.
     let plan = walk(
         plan,
         &[&|plan| equality.canonicalize_node(plan), &|plan| {

@@ -32,7 +32,7 @@ pub enum Step {
     },
     /// A statement that was accepted but may not do what the user expects.
     Warning {
-        /// Why, for people.
+        /// The warning to show to the user.
         message: String,
     },
     /// A result that the planner computed itself, such as that of EXPLAIN, DESCRIBE or SHOW TABLES.

@@ -27,7 +27,7 @@ pub(crate) fn walk(
     nodes: &[NodeRule<'_>],
     exprs: &[ExprRule<'_>],
 ) -> Result<LogicalPlan> {
-    // What is above a change, which comes after it, may have other types.
+    // After a change, the nodes above it may have different types.
     let mut changed = false;
     let walked = plan.rewrite_up(|plan| {
         let plan = apply(nodes, plan, |rule, plan| rule(plan))?;

@@ -41,10 +41,10 @@ fn is_nameless(part: &Expr) -> bool {
     )
 }
 
-/// What columns are named after.
+/// Collects the expressions after which DataFusion names columns.
 struct Named<'a> {
     functions: &'a Registry,
-    /// By their texts without casts: whole texts, with the casts in them.
+    /// For each name, the full SQL of the expressions that get it, and the casts in each.
     by_name: BTreeMap<String, BTreeMap<String, Vec<String>>>,
 }
 

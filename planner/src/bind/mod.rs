@@ -32,7 +32,7 @@ use datafusion::logical_expr::{
     WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
-use rainstorm_engine::function::{Registry, WITH_ORDINALITY, WRAPPING_SUM, function_of_call};
+use rainstorm_engine::function::{Registry, WITH_ORDINALITY, WRAPPING_SUM, with_new_call_number};
 use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
 
 pub(crate) use self::changelog::{counts_copies, normalizes};
@@ -104,7 +104,7 @@ struct Binder<'a> {
     options: ConfigOptions,
     expr_planners: Vec<Arc<dyn ExprPlanner>>,
     relation_planners: Vec<Arc<dyn RelationPlanner>>,
-    /// Views that are being bound: one that is built on itself is refused.
+    /// The views that are being bound, to detect a view that refers to itself.
     open_views: RefCell<Vec<String>>,
     /// Whether logs are a stream.
     follows: bool,
@@ -188,7 +188,8 @@ impl<'a> Binder<'a> {
             builder = builder.project(columns)?;
         }
         let mut plan = builder.build()?;
-        // An upsert changes a row of any age, and of a changelog that ends all changes count.
+        // No watermark applies if an upsert can change a row of any age, or if the changelog is
+        // bounded and all its changes count.
         let keeps_time = lines.is_none()
             || !(table.has_upserts() || derive(&plan, Results::Changes)?.properties.bounded);
         if let Some((time, expr)) = table.watermark.as_ref().filter(|_| keeps_time) {
@@ -248,7 +249,7 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// Returns what plans syntax that stands for functions; our own comes first.
+/// Returns the planners for syntax that maps to functions, with ours first.
 fn expr_planners(functions: &Registry) -> Vec<Arc<dyn ExprPlanner>> {
     let own = element::ElementPlanner::new(functions);
     let own = own.map(|planner| Arc::new(planner) as Arc<dyn ExprPlanner>);
@@ -288,7 +289,11 @@ impl ContextProvider for Binder<'_> {
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
-        self.context.functions.scalar(name).map(function_of_call).or_else(|| self.staged.get(name))
+        self.context
+            .functions
+            .scalar(name)
+            .map(with_new_call_number)
+            .or_else(|| self.staged.get(name))
     }
 
     fn get_higher_order_meta(&self, _: &str) -> Option<Arc<HigherOrderUDF>> {

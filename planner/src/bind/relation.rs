@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::{LogicalPlan, TableSource, TableType};
 
-/// A relation that stands for a plan: a view, or a table with computed columns or a watermark.
+/// A relation that is defined by a plan: a view, or a table with computed columns or a watermark.
 pub(super) struct PlannedRelation {
     plan: LogicalPlan,
     schema: SchemaRef,

@@ -16,7 +16,7 @@ use crate::settings::parse_duration;
 use crate::stream::{StateTtl, plan_of};
 use crate::visit::visit_mut;
 
-/// What the name of such parentheses begins with; the time follows.
+/// The prefix of the alias that carries a TTL. The duration follows it.
 const MARK: &str = "time to live ";
 
 /// Puts the tables that hints name in parentheses, and plans these.

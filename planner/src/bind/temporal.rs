@@ -60,8 +60,8 @@ fn time_name(time: &SqlExpr) -> Result<String> {
     }
 }
 
-/// Checks that tables as of a time stand on the right of a join and that the time is a processing
-/// time of its left side.
+/// Checks that the time in each FOR SYSTEM_TIME AS OF is a processing-time attribute of the join's
+/// left side.
 pub(super) fn check(plan: &LogicalPlan) -> Result<()> {
     plan.apply(|node| {
         if let LogicalPlan::Join(join) = node

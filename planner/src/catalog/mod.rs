@@ -357,7 +357,7 @@ impl Catalog {
     }
 }
 
-/// What is replaced keeps its place in the order, since others may be built on it.
+/// A replaced object keeps its rank in creation order, because others may depend on it.
 fn put<T>(map: &mut BTreeMap<String, (u64, T)>, next: &mut u64, name: String, value: T) {
     let order = map.get(&name).map_or(*next, |(order, _)| *order);
     *next += 1;

@@ -65,7 +65,7 @@ pub(crate) fn system_tables() -> &'static Catalog {
         let of_cluster = OF_CLUSTER.map(|(name, columns)| {
             let table =
                 table(name, columns, "system", ("table", name.trim_start_matches("rainstorm.")));
-            // No line of a log that ends is late, however old one is that was imported.
+            // No line of a bounded log is late, however old an imported line is.
             let watermark =
                 (name == LOGS).then(|| delayed(IntervalMonthDayNano::new(0, 36_500, 0)));
             TableDefinition { watermark, ..table }

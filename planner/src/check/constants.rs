@@ -123,7 +123,7 @@ pub(crate) fn check_aggregate_constants(plan: &LogicalPlan) -> Result<()> {
         for expr in aggr_expr {
             let call =
                 LoweredAggregateBuilder::new(expr, schema, schema.as_arrow(), &props, &planning);
-            // What cannot be planned is told in better words where the job is.
+            // Lowering reports a call that cannot be built, with a better message.
             if let Ok(lowered) = call.build() {
                 lowered.aggregate.create_accumulator()?;
             }

@@ -46,6 +46,6 @@ fn keeps(constant: &ScalarValue, to: &DataType) -> bool {
         return false;
     }
     let Ok(cast) = constant.cast_to(to) else { return false };
-    // A text may say a time in many ways, and nothing is cast back to an array of no type.
+    // A time has many string forms, and nothing can be cast back to an untyped array.
     from.is_string() || cast.cast_to(&from).map_or(!is_number(&from), |back| back == *constant)
 }

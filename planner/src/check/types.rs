@@ -268,9 +268,9 @@ fn check_predicate(expr: &Expr, schema: &DFSchema, clause: &str) -> Result<()> {
     }
 }
 
-/// DataFusion compares a text with a number by reading the text as one, row by row, and fails on
-/// the first that is none. A literal is read when the query is planned; for others that is asked
-/// for with CAST.
+/// Rejects a comparison of a string with a number. DataFusion would parse the string in each row,
+/// and fail on the first invalid one. A literal is parsed at planning time; any other string needs
+/// a CAST.
 fn check_comparable(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Result<()> {
     if matches!(left, Expr::Literal(..)) && matches!(right, Expr::Literal(..)) {
         return Ok(());
@@ -316,7 +316,7 @@ fn is_days(data_type: &DataType) -> bool {
 /// Functions of a map and a key.
 const MAP_ELEMENTS: &[&str] = &["get_field", "map_extract"];
 
-/// DataFusion looks a key of another type up as a text, and finds nothing.
+/// Rejects a key of the wrong type, which DataFusion would look up as a string and never find.
 fn check_map_key(map: &Expr, key: &Expr, schema: &DFSchema) -> Result<()> {
     let DataType::Map(entries, _) = map.get_type(schema)? else { return Ok(()) };
     let DataType::Struct(pair) = entries.data_type() else { return Ok(()) };
@@ -331,8 +331,8 @@ fn check_map_key(map: &Expr, key: &Expr, schema: &DFSchema) -> Result<()> {
 /// Functions that return one of their arguments, for which these must have a common type.
 const ALIKE: &[&str] = &["coalesce", "greatest", "least", "nullif", "nvl"];
 
-/// Refuses texts beside numbers: DataFusion would read the texts as numbers, row by row. Literals
-/// are read when the query is planned.
+/// Rejects a mix of strings and numbers, because DataFusion would parse the strings row by row.
+/// Literals are parsed at planning time.
 fn check_argument_types(function: &str, args: &[Expr], schema: &DFSchema) -> Result<()> {
     let types = args.iter().map(|arg| arg.get_type(schema)).collect::<Result<Vec<_>>>()?;
     let Some(number) = types.iter().find(|data_type| data_type.is_numeric()) else {
@@ -356,7 +356,7 @@ fn cast_help(text: &Expr, to: &DataType) -> String {
     }
 }
 
-/// Returns where a column stands; other expressions do not say it.
+/// Returns the position of a column. Other expressions have none.
 pub(crate) fn span_of(expr: &Expr) -> Span {
     let span = match expr {
         Expr::Column(column) => column.spans().first(),

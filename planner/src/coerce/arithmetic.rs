@@ -69,7 +69,7 @@ pub(crate) fn restore_operators(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(written.data)
 }
 
-/// Returns the operators that a call stands for, and what they are between.
+/// Returns the operators and operands that a checked call replaced.
 fn operators_of(call: &ScalarFunction) -> Option<(Vec<Arithmetic>, &[Expr])> {
     if call.func.name() == CHECKED_CHAIN {
         let (Expr::Literal(written, _), operands) = call.args.split_first()? else { return None };
@@ -153,7 +153,7 @@ impl Walk<'_> {
                 let (inner, data_type) = self.expr(link.args.swap_remove(0))?;
                 Ok((Transformed::yes(inner.data), data_type))
             }
-            // Such a cast is one of ours, or makes no difference either.
+            // A cast to the same type is a type hint of ours, or is redundant anyway.
             Expr::Cast(cast) if is_operation(&cast.expr) || is_link(&cast.expr) => {
                 let data_type = cast.field.data_type().clone();
                 let (inner, from) = self.typed(*cast.expr)?;
@@ -167,7 +167,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns ABS of a whole number; the least one has no counterpart, which wrapped around is itself.
+    /// Returns the wrapping ABS of an integer, which maps the minimum value to itself.
     fn wrapping_magnitude(&self, mut call: ScalarFunction) -> Result<Typed> {
         let (inner, data_type) = self.typed(call.args.swap_remove(0))?;
         if !data_type.is_integer() || inner.data.is_volatile() {
@@ -194,8 +194,8 @@ impl Walk<'_> {
         self.overflow == Overflow::Error || !data_type.is_integer()
     }
 
-    /// Adds an operator to a chain of its like. What is constant stays by itself, so that it is
-    /// computed when the query is planned.
+    /// Appends an operator to a compatible chain. A constant prefix stays separate, so that it is
+    /// folded at planning time.
     fn chain(&self, arithmetic: Arithmetic, left: Expr, right: Expr) -> Result<Expr> {
         let Expr::ScalarFunction(mut call) = left else {
             return self.call(arithmetic, vec![left, right]);
@@ -277,7 +277,7 @@ impl Walk<'_> {
     }
 }
 
-/// Divides whole numbers; the least one has no counterpart, which wrapped around is itself.
+/// Returns the wrapping quotient of integers. The minimum value divided by -1 is itself.
 fn wrapping_quotient(left: Expr, right: Expr, data_type: &DataType) -> Result<Expr> {
     let minus_one = Expr::Literal(ScalarValue::Int8(Some(-1)).cast_to(data_type)?, None);
     let is_other = matches!(&right, Expr::Literal(..)) && right != minus_one;

@@ -135,7 +135,7 @@ pub(crate) fn unify_operand_types(
     Ok(Transformed::new_transformed(expr, changed))
 }
 
-/// Returns the types to give to what stands side by side.
+/// Chooses the types for a group of operands.
 type Common = fn(&[DataType]) -> Option<Vec<DataType>>;
 
 /// Visits the groups of an expression's parts that get a common type.
@@ -159,8 +159,8 @@ fn each_group(
     }
 }
 
-/// Makes texts that are compared with times such times: DataFusion makes both times of nanoseconds, which end
-/// in 2262. Tells whether there are any.
+/// Converts string literals that are compared with a timestamp to timestamps, and tells whether
+/// there were any. DataFusion would cast both to nanoseconds, whose range ends in 2262.
 fn parse_timestamp_literals(mut parts: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let time = parts.iter().find_map(|part| match part.get_type(schema) {
         Ok(time @ DataType::Timestamp(..)) => Some(time),
@@ -253,9 +253,9 @@ fn unify_with_subquery(
     Ok(true)
 }
 
-/// Changes the one column of a query where it is computed: what a query has on top of that stands in the
-/// way of what is said of the query around. The column has a name of its own then, since conditions may
-/// need the one that it was.
+/// Changes the single column of a subquery in the projection that computes it, because another
+/// projection on top would block decorrelation. The column gets a new name, since correlated
+/// predicates may need the original.
 fn with_column(
     query: &Arc<LogicalPlan>,
     change: impl FnOnce(Expr) -> Result<Expr>,
@@ -266,7 +266,7 @@ fn with_column(
         }
         _ => (Expr::from(query.schema().qualified_field(0)), query),
     };
-    // The columns of a correlated condition are selected beside it later.
+    // Decorrelation later adds the columns of correlated predicates to this projection.
     let is_correlated = |name: &str| {
         let reads = |it: &Expr| {
             it.contains_outer() && it.column_refs().iter().any(|column| column.name == name)

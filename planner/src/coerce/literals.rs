@@ -53,7 +53,7 @@ pub(crate) fn narrow_integer_literals(plan: LogicalPlan) -> Result<LogicalPlan> 
 /// what has got another type has an alias there.
 ///
 /// # Errors
-/// Grouping sets beside other columns, which there are none of.
+/// If grouping sets are mixed with other keys, which binding rules out.
 fn with_groupings(node: LogicalPlan) -> Result<LogicalPlan> {
     let LogicalPlan::Aggregate(mut aggregate) = node else { return Ok(node) };
     let columns = grouping_set_to_exprlist(&aggregate.group_expr)?;
@@ -94,7 +94,7 @@ fn with_literals(rows: Vec<Vec<Expr>>, schema: &DFSchema) -> Result<LogicalPlan>
 /// which is that of before the literals had theirs.
 fn written((value, column): (&Expr, &DataType)) -> Expr {
     match value {
-        // What is written with a type is a cast.
+        // A NULL with an explicit type would be a cast, not a literal.
         Expr::Literal(value, metadata) if value.is_null() => {
             Expr::Literal(ScalarValue::Null, metadata.clone())
         }
@@ -113,7 +113,7 @@ fn written((value, column): (&Expr, &DataType)) -> Expr {
 fn narrow_literals(expr: Expr) -> Result<Transformed<Expr>> {
     expr.rewrite_up(|mut expr| {
         Ok(match &mut expr {
-            // It takes no other whole number.
+            // `NTH_VALUE` accepts only a BIGINT offset.
             Expr::AggregateFunction(call) if call.func.name() == "nth_value" => {
                 for argument in call.params.args.iter_mut().skip(1) {
                     if let Expr::Literal(value, _) = argument {

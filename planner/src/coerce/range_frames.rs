@@ -121,7 +121,7 @@ fn of_call(
         changed |= equality.as_sorted(&mut key.expr, schema)?;
     }
     if is_range && !reaches {
-        // Where only peers are looked for, groups are the same and of any type.
+        // Without offsets, RANGE is equivalent to GROUPS, which accepts keys of any type.
         params.window_frame = in_groups(&params.window_frame);
     }
     Ok(changed)
@@ -157,9 +157,9 @@ fn in_groups(frame: &WindowFrame) -> WindowFrame {
 /// How a distance becomes one that values can be apart: no value may enter the frame by it.
 #[derive(Clone, Copy, PartialEq)]
 enum Rounding {
-    /// Of a start before the row, or an end behind it.
+    /// For a start that precedes the row, or an end that follows it.
     Down,
-    /// Of an end before the row, or a start behind it.
+    /// For an end that precedes the row, or a start that follows it.
     Up,
 }
 
@@ -197,7 +197,7 @@ fn is_reversed(frame: &WindowFrame) -> bool {
 
 /// How a RANGE with distances sorts.
 enum RangeKey {
-    /// By whole numbers and decimals: digits in all, and after the point.
+    /// By integers or decimals, with their precision and scale.
     Exact(u8, i8),
     Double,
     /// By what a type of times counts, in nanoseconds.
@@ -309,7 +309,7 @@ enum Distance {
 }
 
 impl Distance {
-    /// Reads a distance, which is kept as its text.
+    /// Parses an offset, which binding keeps as a string.
     fn of(distance: &ScalarValue) -> Result<Self> {
         let ScalarValue::Utf8(Some(text)) = distance else {
             return internal_err!("a frame's distance is {distance}");
@@ -335,7 +335,8 @@ fn wide(digits: u8, scale: i8) -> DataType {
     }
 }
 
-/// A distance between decimals. What is longer than all values are apart is cut to that.
+/// Converts an offset for a decimal key. It is capped at the largest possible difference of two
+/// keys.
 fn exact(text: &str, digits: u8, scale: i8, rounding: Rounding) -> ScalarValue {
     let (before, after) = text.split_once('.').unwrap_or((text, ""));
     let scale_digits = usize::from(scale.unsigned_abs());

@@ -6,7 +6,9 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable};
-use rainstorm_engine::function::{RENAME_FIELDS, Registry, TO_COARSER, gets_coarser, renamed};
+use rainstorm_engine::function::{
+    RENAME_FIELDS, Registry, TO_COARSER, loses_time_precision, renamed,
+};
 
 /// Renames the fields of a cast's operand to those of the target type.
 ///
@@ -41,7 +43,7 @@ pub(crate) fn cast_by_position(
     functions: &Registry,
 ) -> Result<Expr> {
     let expr = rename_fields(expr, from, to, functions)?;
-    if gets_coarser(from, to) {
+    if loses_time_precision(from, to) {
         let wanted = Expr::Literal(ScalarValue::try_from(to)?, None);
         return Ok(functions.udf(TO_COARSER)?.call(vec![expr, wanted]));
     }

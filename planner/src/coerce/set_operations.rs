@@ -26,8 +26,8 @@ use crate::check::types::check_set_operation_columns;
 use crate::error::{fail, unsupported};
 use crate::inspect::internal_name;
 
-/// Returns the word for what a join of a bound plan stands for. Nothing else that is written makes
-/// joins in which nulls are equal.
+/// Returns the set operation that a join of a bound plan implements. No other SQL binds to a join
+/// in which NULLs are equal.
 fn word(join: &Join) -> Option<&'static str> {
     match (join.null_equality, join.join_type) {
         (NullEquality::NullEqualsNull, JoinType::LeftSemi) => Some("INTERSECT"),
@@ -55,7 +55,7 @@ fn of_union(union: Union, functions: &Registry) -> Result<Transformed<LogicalPla
     let queries: Vec<&LogicalPlan> = union.inputs.iter().map(AsRef::as_ref).collect();
     check_set_operation_columns("UNION", &queries)?;
     let Some(types) = union_types(&queries) else {
-        // What has nothing in common is told where types are coerced.
+        // DataFusion's coercion reports columns that have no common type.
         return Ok(Transformed::no(LogicalPlan::Union(union)));
     };
     let is_typed = has_types(&union.schema, &types);
@@ -164,7 +164,7 @@ pub(crate) fn number_duplicate_rows(
     functions: &Registry,
 ) -> Result<Transformed<LogicalPlan>> {
     match plan {
-        // Of what is DISTINCT there is one copy.
+        // A DISTINCT input has no duplicates.
         LogicalPlan::Join(join)
             if word(&join).is_some() && !matches!(*join.left, LogicalPlan::Distinct(_)) =>
         {

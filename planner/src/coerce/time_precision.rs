@@ -10,7 +10,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Cast, Expr, ExprSchemable, ScalarUDF, TryCast};
-use rainstorm_engine::function::gets_coarser;
+use rainstorm_engine::function::loses_time_precision;
 
 use crate::check::constants::constant_value;
 use crate::inspect::comparison::compared;
@@ -24,7 +24,7 @@ pub(crate) fn floor_time_casts(
 ) -> Transformed<Expr> {
     if let Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) =
         &expr
-        && inner.get_type(schema).is_ok_and(|from| gets_coarser(&from, field.data_type()))
+        && inner.get_type(schema).is_ok_and(|from| loses_time_precision(&from, field.data_type()))
         && let Some(call) = called(function, inner, field.data_type())
     {
         return Transformed::yes(call);
@@ -75,5 +75,5 @@ fn keep_digits(mut parts: Vec<&mut Expr>, schema: &DFSchema, function: &Arc<Scal
 fn time_before_cast(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
     let Expr::Cast(Cast { expr, field }) = expr else { return None };
     let from = expr.get_type(schema).ok()?;
-    gets_coarser(field.data_type(), &from).then_some(from)
+    loses_time_precision(field.data_type(), &from).then_some(from)
 }

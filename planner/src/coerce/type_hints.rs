@@ -8,7 +8,7 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{BinaryExpr, Cast, Expr, ExprSchemable, Operator};
 use rainstorm_engine::function::LINK;
 
-/// So many operations are below one that is cast to its own type.
+/// The depth at which an operation is cast to its own type.
 const DEPTH_MAX: usize = 32;
 
 /// Wraps a deep operation or a link in a cast to its own type. The optimizer removes such casts.

@@ -68,7 +68,7 @@ fn chooses(expr: &Expr) -> bool {
     expr.exists(|part| Ok(is_choice(part))).unwrap_or(false)
 }
 
-/// Returns an aggregation whose sums of whole numbers are wide, and their columns, if it has any.
+/// Returns the aggregation with wide integer sums, and their columns, if it has any.
 fn with_wide_sums(
     aggregate: &Aggregate,
     functions: &Registry,

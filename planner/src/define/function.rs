@@ -47,8 +47,8 @@ pub(super) fn define_function(
     })
 }
 
-/// Tells whether a body is of the kind that a function returns: numbers are turned into other
-/// numbers, but texts into nothing else without a CAST, since they may not be any.
+/// Tells whether a body can be cast implicitly to the return type. Numbers convert to other
+/// numbers, but a string needs an explicit CAST, because the conversion can fail.
 fn fits(from: &DataType, to: &DataType) -> bool {
     let same_kind = (from.is_numeric() && to.is_numeric())
         || (from.is_string() && to.is_string())

@@ -27,7 +27,7 @@ pub(crate) struct Definer<'a> {
 
 impl Definer<'_> {
     fn context<'s>(&'s self, session: &'s Session) -> QueryContext<'s> {
-        // What is defined is kept as text.
+        // Definitions are stored as SQL, so they cannot depend on a directory.
         QueryContext { session, functions: self.functions, base_directory: None }
     }
 
@@ -183,7 +183,7 @@ fn relation_exists(
     exists(name, mode, known).map(Some)
 }
 
-/// Says that a name is taken: a message where that is allowed, else a complaint.
+/// Reports that a name is taken: as a notice with IF NOT EXISTS, and otherwise as an error.
 fn exists(name: &Ident, mode: CreateMode, kind: &str) -> Result<String, SqlErrors> {
     let message = format!("{kind} '{}' already exists", name.value);
     if mode.if_not_exists {

@@ -56,7 +56,7 @@ impl Definer<'_> {
     ) -> Result<(), SqlErrors> {
         let connector = create.options.iter().find(|option| option.key == "connector");
         if connector.is_some_and(|connector| connector.value != table.connector) {
-            // What LIKE copied is for another connector.
+            // The options that LIKE copied belong to another connector.
             table.options.clear();
         }
         for TableOption { key, value, .. } in &create.options {

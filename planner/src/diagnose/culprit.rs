@@ -28,7 +28,7 @@ use crate::visit::{change_expressions, visit, visit_expressions};
 /// Expressions that are tried at most: each is bound, and queries can be long.
 const MAX_TRIES: usize = 300;
 
-/// Finds the least expression that is wrong by itself, and says what is wrong with it.
+/// Finds the smallest expression that fails by itself, and returns its errors.
 pub(super) fn find(context: QueryContext<'_>, query: &Query) -> Option<SqlErrors> {
     let mut parser = Parser::new(&RainstormDialect).try_with_sql("SELECT 1").ok()?;
     let template = *parser.parse_query().ok()?;
@@ -88,7 +88,7 @@ impl Trial<'_> {
     }
 
     fn select(&mut self, select: &Select) -> Found {
-        // What is wrong inside FROM would be wrong with every expression over it.
+        // An error inside FROM would make every expression over it fail.
         visit(&select.from, &mut Queries(self))?;
         let plain = without_conditions(select);
         if self.errors(&plain, &one()).is_some() {
@@ -105,7 +105,7 @@ impl Trial<'_> {
         visit(&select.having, visitor)
     }
 
-    /// Tries an expression that is right by itself as the condition of WHERE.
+    /// Tries a valid expression as the predicate of WHERE.
     fn condition(&mut self, select: &Select, condition: &Expr) -> Found {
         let filtered = Select { selection: Some(condition.clone()), ..select.clone() };
         let mut errors =
@@ -121,7 +121,7 @@ impl Trial<'_> {
         Found::Break(SqlErrors(errors.into_iter().map(place).collect()))
     }
 
-    /// Binds an expression by itself, and returns what is wrong with it.
+    /// Plans one expression alone, and returns its error.
     fn errors(&mut self, select: &Select, expr: &Expr) -> Option<DataFusionError> {
         self.tries += 1;
         if self.tries > MAX_TRIES {
@@ -185,7 +185,7 @@ impl Trial<'_> {
     }
 }
 
-/// Says of whole numbers that are written down which type they have in SQL, where that is INT.
+/// Casts integer literals that fit to INT, so that messages show the type that they have in SQL.
 fn with_types(expr: &Expr) -> Expr {
     let mut expr = expr.clone();
     change_expressions(&mut expr, |part| {
@@ -209,13 +209,13 @@ fn one() -> Expr {
     Expr::Value(Value::Number("1".to_owned(), false).into())
 }
 
-/// Errors that are not because the expression stands alone.
+/// Tells whether an error is the expression's own, and not a result of planning it alone.
 fn is_of_expression(error: &SqlError) -> bool {
     matches!(error.code, SqlErrorCode::Type | SqlErrorCode::Unsupported)
         && !error.message.contains("GROUP BY")
 }
 
-/// Returns a SELECT of nothing from the same tables, with every condition left out.
+/// Returns a SELECT from the same tables, without a select list, predicates or grouping.
 fn without_conditions(select: &Select) -> Select {
     let mut plain = select.clone();
     plain.distinct = None;

@@ -25,7 +25,7 @@ pub(super) fn literal_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     })
 }
 
-/// Finds the only text in `node` that a message quotes.
+/// Finds the only string literal in `node` that a message quotes.
 pub(super) fn quoted_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     only(node, |expr| match expr {
         Expr::Value(value) if matches!(value.value, Value::SingleQuotedString(_)) => {
@@ -142,7 +142,7 @@ const SQL_JOIN: &str = "JOIN";
 const ON: &str = "ON";
 const WHERE: &str = "predicate";
 
-/// Constructs of a query with their places, in the order of its text.
+/// The constructs of a query with their positions, in source order.
 #[derive(Default)]
 struct Constructs(Vec<(&'static str, Span)>);
 

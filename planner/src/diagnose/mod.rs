@@ -55,10 +55,10 @@ pub(crate) fn from_datafusion_in_query(
     sorted(errors.into_iter().map(|error| placed(error, query)).collect())
 }
 
-/// The type that DataFusion gives to every whole number that is written down.
+/// The type that DataFusion gives to every integer literal.
 const LITERALS: &str = "BIGINT";
 
-/// Gives complaints the words of those that are the same but for the types of literals.
+/// Replaces each message with one from `better` that differs only in the types of literals.
 fn of_literals(mut errors: Vec<SqlError>, better: &[SqlError]) -> Vec<SqlError> {
     let plain = |error: &SqlError| error.message.replace(LITERALS, "INT");
     for error in &mut errors {
@@ -75,7 +75,7 @@ fn sorted(mut errors: Vec<SqlError>) -> SqlErrors {
     SqlErrors(errors)
 }
 
-/// Gives a complaint without a place that of what it names in `node`.
+/// Gives an error without a position the position of the construct that it names in `node`.
 fn placed<T: Visit + Spanned>(error: SqlError, node: &T) -> SqlError {
     if error.line > 0 {
         return error;
@@ -86,7 +86,7 @@ fn placed<T: Visit + Spanned>(error: SqlError, node: &T) -> SqlError {
     error.or_at(span.unwrap_or_else(|| node.span()))
 }
 
-/// Returns the complaints that an error consists of, with those places that it knows.
+/// Flattens a DataFusion error into SQL errors, with the positions that it records.
 fn collected(error: &DataFusionError) -> Vec<SqlError> {
     let mut errors = Vec::new();
     collect(error, None, &mut errors);

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use rainstorm_engine::time::{ClockRef, SimulatedClock};
-use rainstorm_engine::wording::is_foreign;
+use rainstorm_engine::wording::has_jargon;
 
 use super::translations;
 use crate::Planner;
@@ -339,7 +339,7 @@ fn every_sentence_of_datafusions_is_said_in_sqls_words() {
     assert!(never.is_empty(), "never met: {never:#?}");
     for line in said.lines().filter(|line| line.contains("^ ")) {
         let (_, message) = line.split_once("^ ").unwrap_or_default();
-        assert!(!is_foreign(message), "{line}");
+        assert!(!has_jargon(message), "{line}");
     }
     assert!(!said.contains("\nplanned\n"), "{said}");
 }

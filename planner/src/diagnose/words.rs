@@ -2,12 +2,12 @@
 
 use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
-use rainstorm_engine::wording::{in_plain_words, reason, tidy};
+use rainstorm_engine::wording::{reason, tidy, unless_jargon};
 
 use super::translations::{Place, known};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 
-/// What is said about an error, and where its place is found.
+/// The code, message and hint of an error, and how to find its position.
 pub(super) struct Diagnosis {
     pub(super) code: SqlErrorCode,
     pub(super) message: String,
@@ -46,14 +46,14 @@ pub(super) fn describe(error: &DataFusionError) -> Diagnosis {
     }
 }
 
-/// Says what is in no table, where it is not for programmers only.
+/// Passes an untranslated message on, or a generic one if it has DataFusion's internal terms.
 fn unknown(code: SqlErrorCode, message: &str) -> Diagnosis {
     let instead = match code {
         SqlErrorCode::Internal => "internal error: the planner cannot plan this query",
         SqlErrorCode::Type => "the types in this expression are incompatible",
         _ => "this is not supported",
     };
-    Diagnosis::new(code, in_plain_words(tidy(message), instead))
+    Diagnosis::new(code, unless_jargon(tidy(message), instead))
 }
 
 /// Some of DataFusion's plan errors are of other kinds than types.

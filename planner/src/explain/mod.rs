@@ -17,7 +17,7 @@ use crate::coerce::arithmetic::restore_operators;
 use crate::stream::{Derived, OutputWatermark, State};
 use crate::visit::Rewrite;
 
-/// What only sources and sinks have: in between, every change has its before.
+/// Only sources and sinks have upserts. Between them, every update includes its retraction.
 const UPSERTS: &str = "upserts";
 
 /// Formats a logical plan as DataFusion does, but with SQL type names and plain literals.
@@ -25,7 +25,7 @@ pub(crate) fn plan_text(plan: &LogicalPlan) -> String {
     in_sql(&written(plan).display_indent().to_string())
 }
 
-/// Returns a plan with the operators that people have written.
+/// Returns a plan with checked arithmetic shown as the operators that the user wrote.
 fn written(plan: &LogicalPlan) -> LogicalPlan {
     let written = plan.clone().rewrite_up(|node| restore_operators(node).map(Transformed::yes));
     written.map_or_else(|_| plan.clone(), |written| written.data)
@@ -116,7 +116,7 @@ pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) 
         let _ = writeln!(text, "Stage {} (parallelism {}){note}", stage.id, stage.parallelism);
         for line in stage_lines(stage) {
             let _ = writeln!(text, "  {line}");
-            // What is indented belongs to the source.
+            // Indented lines belong to the source.
             if !line.starts_with(' ')
                 && let Some(note) = notes.next()
             {

@@ -88,7 +88,7 @@ fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Colocation]) -> Vec<Colo
             Partitioning::RoundRobin => Colocation::Nowhere,
             Partitioning::Broadcast => Colocation::Everywhere,
         };
-        // Of several edges into one port, all have to be alike.
+        // All edges into one port must have the same partitioning.
         let known = ports.entry(edge.port).or_insert_with(|| comes.clone());
         if *known != comes {
             *known = Colocation::Nowhere;

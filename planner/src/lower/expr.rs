@@ -20,7 +20,7 @@ pub(crate) fn physical(expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn Physica
     guarded(expr, schema, Demand::Value)
 }
 
-/// Makes a physical condition over a logical schema: null is as good as false.
+/// Converts a predicate over a logical schema. NULL may be treated as false.
 pub(super) fn condition(expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>> {
     guarded(expr, schema, Demand::Truth)
 }

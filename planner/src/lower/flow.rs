@@ -11,7 +11,7 @@ use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SinkSpec, SourceSpec}
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FlowId(pub(super) usize);
 
-/// What has to come together in one subtask.
+/// The rows that one subtask of an operator must receive together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Distribution {
     /// Nothing: rows stay where they are.
@@ -27,7 +27,7 @@ pub(super) enum Distribution {
 /// An input of a node.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Port {
-    /// Where rows come from; several are a UNION ALL.
+    /// The upstream nodes. More than one means a UNION ALL.
     pub(super) from: Vec<FlowId>,
     pub(super) distribution: Distribution,
 }
@@ -40,8 +40,8 @@ pub(super) enum FlowKind {
 }
 
 impl FlowKind {
-    /// Tells whether one may stand for the other. What is written twice is written twice, and
-    /// which reads of a table are one source is known before.
+    /// Tells whether two nodes can be merged. Sinks never are, because both writes must happen, and
+    /// sources have been merged already.
     fn does_the_same(&self, other: &Self) -> bool {
         matches!((self, other), (Self::Operator(one), Self::Operator(other)) if one == other)
     }

@@ -144,8 +144,7 @@ impl<'a> Lowering<'a> {
         }
     }
 
-    /// Lowers a whole query, of which `results` are wanted, of rows that are never taken back the
-    /// first ones that come.
+    /// Lowers a whole query. `first_rows` limits the output if it is append-only.
     fn root<'p>(
         &mut self,
         plan: &'p LogicalPlan,
@@ -166,7 +165,7 @@ impl<'a> Lowering<'a> {
         Ok((relation, derived))
     }
 
-    /// Lowers a plan whose rows go on to something else.
+    /// Lowers a node and its inputs.
     fn lower(&mut self, node: &Derived<'_>) -> Result<Relation> {
         if let Some(site) = ScanSite::of(node.plan) {
             return self.site(&ScanSite { lookups: self.lookups, ..site });
@@ -304,7 +303,7 @@ impl<'a> Lowering<'a> {
             Some(other) => return internal_err!("event time {other} is not a column"),
             None => None,
         };
-        // Rows that come straight from a table have no watermark only where nobody waits for one.
+        // A table's own rows lack a watermark only if it was dropped as unused.
         let stays_open = below.properties.keeps_windows_open() && below.has_unbounded_state();
         if time.is_some() && !below.properties.bounded && stays_open {
             self.warn(format!(

@@ -16,7 +16,7 @@ use super::expr::{condition, physical, renumber};
 use super::flow::{Flow, FlowId, schema_of};
 use crate::stream::{WINDOW_COLUMNS, WindowPart};
 
-/// Where a column's values are.
+/// The physical location of a logical column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Slot {
     /// In a column of the nodes.
@@ -50,7 +50,7 @@ impl PendingWindow {
 pub(super) struct Relation {
     /// Nodes of equal schemas; several are a UNION ALL.
     pub(super) nodes: Vec<FlowId>,
-    /// Where each column of the logical node is.
+    /// The location of each column of the logical node.
     pub(super) columns: Vec<Slot>,
     pub(super) pending: Option<PendingWindow>,
 }
@@ -88,7 +88,7 @@ impl Relation {
         self.over_nodes(flow, physical(expr, schema)?)
     }
 
-    /// Makes a condition over a logical schema one over the nodes' columns.
+    /// Converts a predicate over a logical schema to one over the nodes' columns.
     pub(super) fn condition(
         &self,
         flow: &Flow,

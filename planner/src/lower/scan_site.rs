@@ -24,15 +24,15 @@ use crate::walk::is_subquery;
 #[derive(Debug, Clone)]
 pub(super) struct ScanSite {
     pub(super) table: Arc<TableDefinition>,
-    /// How many lookup joins' tables it is part of. Such a table is read to its end before the
-    /// other side is, so that a source of both would wait for itself.
+    /// The number of lookup tables that enclose the site. A lookup table is read completely before
+    /// the stream, so one source for both would deadlock.
     pub(super) lookups: usize,
-    /// Conditions that the source applies itself, over the table's columns.
+    /// The predicates that are pushed down into the source, over the table's columns.
     pub(super) filters: Vec<Expr>,
     /// The event time and the watermark, over the table's columns.
     pub(super) watermark: Option<(Expr, Expr)>,
-    /// Other conditions, over the table's columns. They come after the watermark, wherever they
-    /// stand: DataFusion puts those without columns, such as `NOW() > …`, below it.
+    /// The other predicates, over the table's columns. They always run after the watermark, even
+    /// though DataFusion pushes those without columns, such as `NOW() > …`, below it.
     pub(super) later_filters: Vec<Expr>,
     /// The columns of the plan, over the table's columns.
     pub(super) columns: Vec<Expr>,
@@ -61,7 +61,7 @@ impl ScanSite {
                 let mut site = Self::of(&filter.input)?;
                 for condition in split_conjunction(&filter.predicate) {
                     let schema = filter.input.schema();
-                    // What is another value each time must not be computed a second time.
+                    // A volatile column must not be evaluated a second time.
                     let is_volatile = |column: &Column| {
                         let index = schema.index_of_column(column);
                         index.is_ok_and(|index| site.columns[index].is_volatile())

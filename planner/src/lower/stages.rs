@@ -31,8 +31,8 @@ struct Origins {
     streams: BTreeSet<usize>,
 }
 
-/// No source feeds both sides of a lookup join: it could not go on with the rows of one before the
-/// other, which has to end first. Tables of lookups below have ended by then.
+/// Verifies that no source feeds both sides of a lookup join, which would deadlock: the table must
+/// end before the stream is read. The tables of lookups further down have ended by then.
 fn check_lookups(nodes: &[FlowNode]) -> Result<()> {
     let mut origins: Vec<Origins> = Vec::with_capacity(nodes.len());
     for (index, node) in nodes.iter().enumerate() {
@@ -101,8 +101,8 @@ fn readers(nodes: &[FlowNode]) -> Vec<usize> {
     readers
 }
 
-/// A projection over one that nobody else reads becomes part of it, unless something costly
-/// would be computed twice.
+/// Merges a projection into its only consumer if that is a projection too, unless a costly
+/// expression would be evaluated twice.
 fn join_projections(nodes: &mut [FlowNode]) -> Result<()> {
     let readers = readers(nodes);
     for index in 0..nodes.len() {

@@ -47,9 +47,9 @@ struct Occurrence<'a> {
     certain: usize,
 }
 
-/// Takes out of `exprs` what occurs more than once, counting `later` ones, and is evaluated for
-/// every row in any case. Returns the parts taken out and their names; a column of that name stands
-/// for each. `name` is given a part and those before it.
+/// Replaces subexpressions with columns if they occur more than once, counting `later`, and are
+/// always evaluated. Returns the subexpressions and their names. `name` is given a subexpression
+/// and the earlier ones.
 pub(super) fn extract(
     exprs: &mut [Expr],
     later: &mut [Expr],
@@ -145,7 +145,7 @@ impl<'a> Occurrences<'a> {
         Ok(counted)
     }
 
-    /// Of a CASE only the operand and the first condition are evaluated in any case.
+    /// Only the operand and the first WHEN of a CASE are always evaluated.
     fn count_case(
         &mut self,
         case: &'a Case,

@@ -32,7 +32,7 @@ pub(crate) fn split_in_lists(expr: Expr) -> Transformed<Expr> {
     Transformed::yes(if negated { Expr::Not(Box::new(is_in)) } else { is_in })
 }
 
-/// Joins conditions by OR, in a tree that is as flat as it can be.
+/// Combines predicates with OR in a balanced tree.
 fn any(mut conditions: Vec<Expr>) -> Expr {
     while conditions.len() > 1 {
         let mut left = conditions.into_iter();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::error::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF, SubqueryAlias};
-use rainstorm_engine::function::{call_number, called_again};
+use rainstorm_engine::function::{call_number, renumbered};
 
 /// Gives new numbers to the calls in the second and later uses of a query.
 pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -20,11 +20,11 @@ pub(crate) fn renumber_repeated_calls(plan: LogicalPlan) -> Result<LogicalPlan> 
         let again: BTreeMap<u64, Arc<ScalarUDF>> = calls
             .iter()
             .filter(|(number, _)| known.contains(*number))
-            .filter_map(|(number, call)| Some((*number, called_again(call)?)))
+            .filter_map(|(number, call)| Some((*number, renumbered(call)?)))
             .collect();
         let changed = !again.is_empty();
         let node = if changed { with_calls(alias, &again)? } else { node };
-        // What is below is this use's, whatever it is called there.
+        // Calls in nested queries belong to this use, so do not descend.
         known.extend(calls.into_keys().filter(|number| !again.contains_key(number)));
         Ok(Transformed::new(node, changed, TreeNodeRecursion::Jump))
     })?;

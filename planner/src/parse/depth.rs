@@ -130,7 +130,7 @@ impl Depth {
     }
 }
 
-/// What stands between a pair of parentheses, so far.
+/// The state of one level of parentheses.
 #[derive(Debug, Default)]
 struct Level {
     /// Operators of the expression that has begun, and set operations and joins of the query.
@@ -190,7 +190,7 @@ impl Level {
     }
 }
 
-/// What a token does to the depth.
+/// The effect of a token on the depth.
 enum Role {
     Open,
     Close,

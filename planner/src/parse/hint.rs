@@ -23,11 +23,11 @@ const STATE_TTL: &str = "STATE_TTL";
 pub(super) struct Comment {
     text: String,
     span: Span,
-    /// Where the token before it ends.
+    /// The end of the preceding token.
     after: Location,
 }
 
-/// The options that a comment gives to what stands before it.
+/// The options that a hint gives to the table or SELECT before it.
 pub(super) struct Hint {
     /// Whether it is STATE_TTL, whose keys are tables, and not OPTIONS.
     is_ttl: bool,
@@ -40,7 +40,7 @@ pub(super) fn is_hint(token: &Token) -> bool {
     matches!(token, Token::Whitespace(Whitespace::MultiLineComment(text)) if text.starts_with('+'))
 }
 
-/// Complains about a hint that ends in the midst of a text: what follows it is not SQL then.
+/// Returns an error if a hint ends inside a string literal, which garbles the text after it.
 pub(super) fn cut_short(tokens: &[TokenWithSpan]) -> Option<SqlError> {
     let is_cut = |token: &&TokenWithSpan| {
         is_hint(&token.token) && token.token.to_string().matches('\'').count() % 2 == 1
@@ -96,7 +96,7 @@ fn parse_comment(source: &Source, comment: Comment) -> Result<Hint, SqlError> {
     Ok(Hint { is_ttl, options, span, after })
 }
 
-/// Returns where a place of a text is that starts at another one.
+/// Converts a position within a hint that begins at `start` to a position in the script.
 fn moved(location: Location, start: Location) -> Location {
     let Location { line, column } = location;
     match line {
@@ -143,10 +143,10 @@ fn given_twice(option: &TableOption) -> SqlError {
     SqlError::at(SqlErrorCode::InvalidOption, option.key_span, message)
 }
 
-/// Puts hints to the tables whose names they stand behind.
+/// Attaches each hint to the table name or SELECT that it follows.
 ///
 /// # Errors
-/// The first hint that stands elsewhere.
+/// The first misplaced hint.
 pub(super) fn attach(statement: &mut Statement, hints: Vec<Hint>) -> Result<(), SqlError> {
     let mut attachment = Attachment { hints };
     attachment.statement(statement)?;
@@ -191,7 +191,7 @@ impl Attachment {
         }
     }
 
-    /// Takes the options of the hints that stand behind a name.
+    /// Removes the hints that follow a name, and returns their options.
     fn behind(&mut self, name: Span) -> Result<Vec<TableOption>, SqlError> {
         let mut options: Vec<TableOption> = Vec::new();
         let is_behind =

@@ -123,7 +123,7 @@ const FIRST_WORDS: &[&str] = &[
 struct StatementParser<'a> {
     parser: Parser<'a>,
     source: &'a Source<'a>,
-    /// Where the statement's last token ends.
+    /// The end of the statement's last token.
     end: Location,
 }
 
@@ -273,12 +273,13 @@ impl StatementParser<'_> {
         Ok(Statement::Set { key, value: value.value })
     }
 
-    /// Parses a setting's key, quoted or bare, that ends before a place.
+    /// Parses a setting's key, quoted or bare, that ends before `end`.
     fn parse_key(&mut self, end: Location) -> Result<Ident, SqlError> {
         self.parse_text(end)
     }
 
-    /// Takes the text up to a place: a string's value, or what stands there.
+    /// Consumes the tokens before `end`. Returns the value of a single string literal, or else
+    /// their source text.
     fn parse_text(&mut self, end: Location) -> Result<Ident, SqlError> {
         let first = self.parser.next_token();
         let mut last = first.span.end;
@@ -346,8 +347,8 @@ impl StatementParser<'_> {
         Ok(self.parser.expected("end of statement", found)?)
     }
 
-    /// Moves a complaint to the token that it says was found: where an expression is expected,
-    /// sqlparser gives the place of the one behind it.
+    /// Moves an error to the token that its message names. If an expression is expected, sqlparser
+    /// reports the position of the next token instead.
     fn at_what_was_found(&self, mut error: SqlError) -> SqlError {
         let Some((_, found)) = error.message.split_once(", found: ") else { return error };
         let token = |index: usize| self.parser.token_at(index);

@@ -14,7 +14,8 @@ pub(crate) fn query(text: &str) -> Box<Query> {
     parser(text).parse_query().expect("our own SQL is right")
 }
 
-/// Parses an expression. `$0`, `$1` and so on stand for `values`, and `VALUES (0)` for `rows`.
+/// Parses an expression, and substitutes `values` for `$0`, `$1` and so on, and `rows` for
+/// `VALUES (0)`.
 pub(crate) fn expression(text: &str, values: &[Expr], rows: Option<&Query>) -> Expr {
     let mut expr = parser(text).parse_expr().expect("our own SQL is right");
     let _ = visit_mut(&mut expr, &mut Parts { values, rows });

@@ -21,7 +21,7 @@ impl<'a> Source<'a> {
         self.text.get(self.offset(span.start)..self.offset(span.end)).unwrap_or_default()
     }
 
-    /// Returns the byte offset of a place; the text's end for one that is not in it.
+    /// Returns the byte offset of a position, or the length of the text if it is out of range.
     fn offset(&self, location: Location) -> usize {
         let line = (location.line as usize).checked_sub(1).and_then(|line| self.lines.get(line));
         let Some(start) = line else { return self.text.len() };

@@ -12,7 +12,7 @@ use crate::statement::{
     ColumnClause, ColumnClauseKind, CreateMode, CreateTable, Statement, TableOption,
 };
 
-/// What stands between the parentheses of CREATE TABLE.
+/// The elements between the parentheses of CREATE TABLE.
 #[derive(Default)]
 struct Elements {
     columns: Vec<ColumnClause>,
@@ -20,7 +20,7 @@ struct Elements {
     primary_key: Vec<Ident>,
 }
 
-/// What other databases have after a column's type.
+/// Column constraints of other databases.
 const UNSUPPORTED: &[&str] =
     &["AUTO_INCREMENT", "CHECK", "COLLATE", "DEFAULT", "GENERATED", "REFERENCES", "UNIQUE"];
 
@@ -201,7 +201,7 @@ impl StatementParser<'_> {
         Ok(options)
     }
 
-    /// Parses an option's key: a text, or words and dots as they stand.
+    /// Parses an option's key: a string literal, or unquoted words, dots and hyphens.
     fn parse_option_key(&mut self) -> Result<Ident, SqlError> {
         let first = self.parser.peek_token();
         if let Token::Word(Word { value, quote_style: Some(_), .. }) = &first.token {

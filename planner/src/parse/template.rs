@@ -21,7 +21,7 @@ pub(crate) struct Template {
     lines: Vec<usize>,
 }
 
-/// Where a scan of SQL text stands.
+/// The lexical state of a scan through SQL text.
 #[derive(Clone, Copy, PartialEq)]
 enum State {
     Code,
@@ -160,7 +160,7 @@ fn next_place(place: Location, c: char) -> Location {
     }
 }
 
-/// Returns the name where the text begins with `${NAME}`.
+/// Returns the name if the text begins with `${NAME}`.
 fn variable(text: &str) -> Option<&str> {
     let (name, _) = text.strip_prefix("${")?.split_once('}')?;
     let valid = !name.is_empty()

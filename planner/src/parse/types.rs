@@ -79,7 +79,7 @@ fn nullable(data_type: &DataType) -> DataType {
     }
 }
 
-/// Reads a type's text; `None` where it is not one of Flink's.
+/// Parses a type from a string. Returns `None` if it is not one of Flink's types.
 fn type_from_text(text: &str) -> Option<DataType> {
     let tokens = Tokenizer::new(&RainstormDialect, text).tokenize_with_location().ok()?;
     let tokens = adapt_tokens(tokens);

@@ -137,7 +137,7 @@ struct ScriptPlanner<'a> {
     steps: Vec<TimedStep>,
     /// INSERTs that will be one job.
     pending: Vec<BoundInsert>,
-    /// INSERTs of jobs that never end. They run beside what follows.
+    /// The INSERTs of unbounded jobs, which keep running alongside later steps.
     unbounded: Vec<BoundInsert>,
 }
 
@@ -321,7 +321,7 @@ impl<'a> ScriptPlanner<'a> {
         Ok(())
     }
 
-    /// Refuses what would wait for all INSERTs before it if one of them never ends.
+    /// Rejects a statement that waits for all earlier INSERTs if one of them is unbounded.
     fn check_reached(&self, span: Span) -> Result<(), SqlErrors> {
         let tables: Vec<&str> = self.unbounded.iter().map(BoundInsert::table_name).collect();
         if tables.is_empty() { Ok(()) } else { Err(never_reached(span, &tables.join(", "))) }
@@ -349,7 +349,7 @@ impl<'a> ScriptPlanner<'a> {
         Ok(())
     }
 
-    /// Plans a statement as a step of its own, which is measured.
+    /// Plans EXPLAIN ANALYZE as a separate step.
     fn analyze(&mut self, statement: &Statement, span: Span) -> Result<(), SqlErrors> {
         self.flush()?;
         self.statement(&ParsedStatement { statement: statement.clone(), span })?;

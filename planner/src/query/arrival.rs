@@ -38,7 +38,7 @@ struct Names {
     /// The position of a row's line: the values of [`ORDER_COLUMNS`].
     position: [String; 3],
     weight: String,
-    /// How many copies of the row stand.
+    /// The net number of copies of the row.
     copies: String,
     /// How many insertions of the row there are from this line on.
     later_copies: String,
@@ -186,7 +186,7 @@ fn lines_with_position(scan: LogicalPlan, more: Vec<Expr>, names: &Names) -> Res
 }
 
 /// Replaces the plan that repeats each row of a changelog by the sum of its weights. A retraction
-/// removes the oldest copy of its row, so the insertions that stand are the last ones.
+/// removes the oldest copy of its row, so the last insertions remain.
 fn standing_rows(copies: &LogicalPlan, names: &Names) -> Result<Option<LogicalPlan>> {
     // Below the Unnest are a Projection, a Filter and the sum.
     let sum = std::iter::successors(Some(copies), |plan| plan.inputs().pop()).nth(3);

@@ -230,7 +230,7 @@ fn does_not_fit(
     error.with_help(format!("write CAST({text} AS {to_sql})"))
 }
 
-/// Says that a constant is no value of a column.
+/// Returns the error for a constant that a column cannot represent.
 fn is_none_of_column(
     error: &DataFusionError,
     column: &Column,
@@ -327,7 +327,7 @@ fn loses_nothing(from: &DataType, to: &DataType) -> bool {
         (Binary | LargeBinary | BinaryView, Binary | LargeBinary | BinaryView) => true,
         (Timestamp(_, from), Timestamp(_, to)) => from.is_some() == to.is_some(),
         (Date32, Timestamp(_, None)) => true,
-        // Of whatever unit: they are all TIME.
+        // All of these are TIME, whatever their unit.
         (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,
         (DataType::Struct(from), DataType::Struct(to)) => {
             from.len() == to.len()

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 };
 use rainstorm_engine::OperatorId;
 use rainstorm_engine::batch_query::QueryTable;
-use rainstorm_engine::connector::comes_once;
+use rainstorm_engine::connector::is_read_once;
 use rainstorm_engine::graph::{BatchQuery, SourceSpec};
 use sqlparser::tokenizer::Span;
 
@@ -110,8 +110,8 @@ pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
     arrival::order_by_position(without.data.recompute_schema()?)
 }
 
-/// Names what several expressions compute alike as it is written, and not by DataFusion's numbers:
-/// messages show it. Names with numbers up to `taken` are the user's.
+/// Names common subexpressions after their SQL instead of DataFusion's numbers, because messages
+/// show the names. Names with numbers up to `taken` are the user's.
 fn with_names_of_parts(plan: LogicalPlan, taken: usize) -> Result<LogicalPlan> {
     let is_generated = |name: &str| {
         let number = name.strip_prefix(NUMBERED_PART).and_then(|it| it.parse::<u32>().ok());
@@ -148,7 +148,7 @@ fn with_names_of_parts(plan: LogicalPlan, taken: usize) -> Result<LogicalPlan> {
     Ok(renamed.data)
 }
 
-/// What DataFusion's names of such parts begin with.
+/// The prefix of DataFusion's names for common subexpressions.
 const NUMBERED_PART: &str = "__common_expr_";
 
 /// Makes no rows with columns of a row that is left out: the message for no rows has no columns.
@@ -172,7 +172,7 @@ fn without_empty_relations(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(replaced.data)
 }
 
-/// Puts conditions right above tables whose sources apply them into the scans.
+/// Pushes the predicates that a source can evaluate into its scan.
 fn with_filters_at_sources(plan: LogicalPlan) -> Result<LogicalPlan> {
     let moved = plan.rewrite_up(|node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
@@ -235,7 +235,7 @@ fn optimized(plan: &LogicalPlan) -> Result<LogicalPlan> {
         node.apply_expressions(|expr| {
             expr.apply(|part| {
                 left = left.or(subquery(part));
-                // A condition that was pulled out of a subquery over a column of no input.
+                // A predicate was pulled out of a subquery, but its column was not.
                 if let Expr::Column(column) = part
                     && !is_leaf
                     && !schema.has_column(column)
@@ -286,7 +286,7 @@ fn refuse_second_reading(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = CatalogTable::definition_of(&scan.source)
-            && comes_once(&table.connector, &table.options)
+            && is_read_once(&table.connector, &table.options)
         {
             if read.contains(table) {
                 let message = format!(

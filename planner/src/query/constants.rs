@@ -16,7 +16,7 @@ pub(super) fn hide_equalities(plan: LogicalPlan) -> Result<LogicalPlan> {
     of_plan(plan, false)
 }
 
-/// Does so; `may_be_null` tells whether an outer join above adds rows of nulls.
+/// Rewrites a subtree. `may_be_null` tells whether it is on the nullable side of an outer join.
 fn of_plan(plan: LogicalPlan, may_be_null: bool) -> Result<LogicalPlan> {
     let plan = match plan {
         LogicalPlan::Join(mut join) => {
@@ -58,7 +58,7 @@ fn null_sides(join: JoinType) -> (bool, bool) {
     }
 }
 
-/// Tells whether a condition says that something is equal to what is made of it.
+/// Tells whether both sides of an equality read the same column.
 fn is_of_itself(condition: &Expr) -> bool {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else {
         return false;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::connector::comes_once;
 use rainstorm_engine::connector::filesystem::{OverwriteClause, TargetRead};
+use rainstorm_engine::connector::is_read_once;
 use rainstorm_engine::graph::{ChangelogMode, LimitSpec};
 use rainstorm_engine::graph::{RestartStrategy, SourceSpec};
 use sqlparser::ast::Query;
@@ -46,7 +46,7 @@ pub(crate) struct BoundInsert {
     reads: Vec<Arc<TableDefinition>>,
     /// The query as it is written.
     source: Query,
-    /// Where the table is named.
+    /// The position of the target table's name.
     span: Span,
 }
 
@@ -188,7 +188,7 @@ fn limited(plan: LogicalPlan) -> Result<(LogicalPlan, Option<LimitSpec>), DataFu
     }
     let output = Output::of(plan.clone())?;
     let known = derive(&output.plan, Results::Changes)?.properties;
-    // Of updated rows that never end, the first ones change.
+    // The first rows of an unbounded updating input can change.
     let changes = !known.bounded && known.changes == ChangelogMode::Retract;
     Ok(match output.first_rows().filter(|_| !changes) {
         Some(limit) => (output.plan, Some(limit)),
@@ -196,7 +196,7 @@ fn limited(plan: LogicalPlan) -> Result<(LogicalPlan, Option<LimitSpec>), DataFu
     })
 }
 
-/// Holds rows that others take back until all are there, where only final ones are taken and they end.
+/// Buffers a bounded updating result until it is complete, if the sink needs final rows.
 fn settled(plan: LogicalPlan, results: Results) -> Result<LogicalPlan, DataFusionError> {
     let known = derive(&plan, results)?.properties;
     let changes = known.bounded && known.changes == ChangelogMode::Retract;
@@ -206,7 +206,7 @@ fn settled(plan: LogicalPlan, results: Results) -> Result<LogicalPlan, DataFusio
     Ok(plan)
 }
 
-/// Refuses rows without a watermark where partitions would wait for it for ever.
+/// Rejects an unbounded query without a watermark, whose partitions would never be committed.
 fn check_watermark(
     plan: &LogicalPlan,
     results: Results,
@@ -242,7 +242,7 @@ fn tables_of(plan: &LogicalPlan) -> Result<Vec<Arc<TableDefinition>>, DataFusion
 /// Plans INSERTs as one job.
 ///
 /// # Errors
-/// What is not supported of them.
+/// If an INSERT is not supported.
 pub(super) fn job(
     settings: &Settings,
     inserts: &[BoundInsert],
@@ -272,7 +272,7 @@ pub(super) fn job(
     }
     let (mut graph, bounded, mut warnings) = lowering.finish().map_err(of_job)?;
     let sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
-    let once = sources.filter(|source| comes_once(&source.connector, &source.options));
+    let once = sources.filter(|source| is_read_once(&source.connector, &source.options));
     for SourceSpec { table, .. } in once {
         graph.settings.restarts = RestartStrategy::none();
         warnings.push(format!(

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::error::{DataFusionError, Result as DataFusionResult};
 use datafusion::logical_expr::LogicalPlan;
-use rainstorm_engine::connector::comes_once;
+use rainstorm_engine::connector::is_read_once;
 use rainstorm_engine::graph::ChangelogMode;
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
@@ -207,8 +207,7 @@ fn select_job(
         let mut lowering = Lowering::new([&plan], &settings, parallelism)?.taking(share);
         let (changelog, upsert_key) = lowering.select(&plan, (results, first_rows))?;
         let (graph, bounded, warnings) = lowering.finish()?;
-        // Rows that are never taken back are limited where they come from, others once all are
-        // known.
+        // The job limits append-only rows. The client limits other rows once it has all of them.
         let is_limited = first_rows.is_some() && changelog == ChangelogMode::AppendOnly;
         let sorted = !output.order_by.is_empty() || output.limit.is_some() || output.offset > 0;
         if sorted && !is_limited && !bounded {
@@ -224,7 +223,7 @@ fn select_job(
             order_by: output.order_by,
             offset,
             limit,
-            reads_pipe: sources.any(|source| comes_once(&source.connector, &source.options)),
+            reads_pipe: sources.any(|source| is_read_once(&source.connector, &source.options)),
         };
         let name = context.session.settings.job_name().map(str::to_owned);
         let inserts = Vec::new();

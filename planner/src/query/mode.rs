@@ -3,7 +3,7 @@
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::error::Result as DataFusionResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Window};
-use rainstorm_engine::connector::comes_once;
+use rainstorm_engine::connector::is_read_once;
 use sqlparser::tokenizer::Span;
 
 use super::arrival::calls_over_changelogs;
@@ -58,7 +58,7 @@ impl Inputs {
             match node {
                 LogicalPlan::TableScan(scan) => match CatalogTable::definition_of(&scan.source) {
                     Some(table) => {
-                        let is_pipe = comes_once(&table.connector, &table.options);
+                        let is_pipe = is_read_once(&table.connector, &table.options);
                         inputs.reads_pipe |= is_pipe;
                         inputs.are_files &= table.connector == "filesystem" && !is_pipe;
 
@@ -69,7 +69,7 @@ impl Inputs {
                     }
                     None => inputs.are_files = false,
                 },
-                // Only streams tell of retractions that take nothing back.
+                // Only the streaming engine reports retractions that match no row.
                 LogicalPlan::Aggregate(sum) if counts_copies(sum) => inputs.are_files = false,
                 LogicalPlan::Extension(_) => inputs.are_files = false,
                 other => inputs.are_files &= !orders_by_arrival(other)?,

@@ -20,7 +20,7 @@ use crate::session::{QueryContext, Session};
 use crate::types::type_sql;
 use crate::visit::Rewrite as _;
 
-/// There is one catalog, and one schema for all that people define.
+/// There is one catalog, with one schema for all user-defined objects.
 const CATALOG: &str = "rainstorm";
 const SCHEMA: &str = "public";
 

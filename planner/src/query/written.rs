@@ -15,7 +15,7 @@ use crate::stream::unaliased;
 /// The expressions that a column's values come from: one, or one per row of VALUES.
 pub(super) struct SourceExprs<'a> {
     exprs: Vec<&'a Expr>,
-    /// What they are computed from.
+    /// The schema that the expressions read.
     schema: &'a DFSchema,
 }
 
@@ -24,7 +24,7 @@ impl<'a> SourceExprs<'a> {
     pub(super) fn of(plan: &'a LogicalPlan, index: usize) -> Option<Self> {
         match plan {
             LogicalPlan::Values(values) => {
-                // Where rows differ in their types, DataFusion casts them to a common one.
+                // If the rows differ in their types, DataFusion casts them to a common one.
                 let value = |row: &'a Vec<Expr>| match &row[index] {
                     expr if constant(expr).is_some() => expr,
                     Expr::Cast(cast) if is_written_down(&cast.expr) => cast.expr.as_ref(),
@@ -54,7 +54,7 @@ impl<'a> SourceExprs<'a> {
     /// Finds the first expression whose value may not keep what it says as one of another type.
     ///
     /// # Errors
-    /// The first constant that is none of that type, by its row.
+    /// The row and the error of the first constant that cannot be cast to the type.
     pub(super) fn first_misfit(
         &self,
         to: &DataType,
@@ -126,8 +126,7 @@ fn constant(expr: &Expr) -> Option<ScalarValue> {
     }
 }
 
-/// Returns the parts of an ARRAY, MAP or ROW that is written down, each with the type that is
-/// wanted of it.
+/// Returns the arguments of an ARRAY, MAP or ROW constructor, each with its target type.
 fn parts<'a>(expr: &'a Expr, to: &'a DataType) -> Option<Vec<(&'a Expr, &'a DataType)>> {
     let Expr::ScalarFunction(call) = unaliased(expr) else { return None };
     match (call.func.name(), to) {
@@ -159,7 +158,7 @@ fn elements<'a>(
     array.args.iter().map(move |element| (element, to))
 }
 
-/// Returns the width of a whole number, of a CASE that of the widest.
+/// Returns the width of an integer expression in bytes. For a CASE it is that of the widest branch.
 fn bytes_needed(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     match unaliased(expr) {
         Expr::Case(case) => {

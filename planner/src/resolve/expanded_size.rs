@@ -67,7 +67,7 @@ impl Counter<'_> {
         if let Some(known) = self.views.get(&view.name) {
             return *known;
         }
-        // Binding reports a view that is built on itself.
+        // Binding reports a view that refers to itself.
         self.views.insert(view.name.clone(), 0);
         let size = selects(self.session, &view.query, self.views);
         self.views.insert(view.name.clone(), size);

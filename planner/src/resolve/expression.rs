@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use rainstorm_engine::function::{
-    Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, Registry, STAGED, WIDE_SUM, WRAPPING_SUM, is_drawn,
+    Arithmetic, CHECKED_CHAIN, CHECKED_CONCAT, Registry, STAGED, WIDE_SUM, WRAPPING_SUM,
+    is_non_deterministic,
 };
 use sqlparser::ast::{
     AccessExpr, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
@@ -165,7 +166,7 @@ impl VisitorMut for ExpressionVisitor<'_, '_, '_> {
     }
 }
 
-/// Writes a field of an expression as DataFusion takes it: as a text.
+/// Rewrites the name in a field access to a string literal, as DataFusion expects.
 pub(super) fn quote_field(access: &mut AccessExpr) {
     if let AccessExpr::Dot(field) = access
         && let Expr::Identifier(name) = field
@@ -263,7 +264,7 @@ impl Resolver<'_> {
             && has_its_arguments()
     }
 
-    /// Returns what a call stands for, where it stands for another expression.
+    /// Inlines a SQL function, or rewrites a call that is shorthand for another expression.
     fn rewrite(&mut self, function: &Function) -> Option<Expr> {
         if let Some(expanded) = self.expand(function) {
             return Some(expanded);
@@ -271,7 +272,7 @@ impl Resolver<'_> {
         rewrite_call(function)?.map_err(|error| self.errors.push(error)).ok()
     }
 
-    /// Refuses an expression that stands for one with copies of its calls of RANDOM or UUID.
+    /// Rejects an expression whose rewrite would duplicate a call of RANDOM or UUID.
     fn check_no_random_copies(&mut self, written: &Expr, rewritten: &Expr) {
         let given = self.draws(written);
         if given == 0 {
@@ -293,14 +294,15 @@ impl Resolver<'_> {
         let _ = visit_expressions(expr, |part| {
             if let Expr::Function(call) = part {
                 let function = self.context.functions.scalar(&call.name.to_string());
-                count += usize::from(function.is_some_and(|function| is_drawn(&function)));
+                count +=
+                    usize::from(function.is_some_and(|function| is_non_deterministic(&function)));
             }
             ControlFlow::<()>::Continue(())
         });
         count
     }
 
-    /// Returns what a call of a function that is written as an expression stands for.
+    /// Inlines a call of a SQL function.
     fn expand(&mut self, function: &Function) -> Option<Expr> {
         let definition = definition_of(self.context, function)?;
         let arguments = plain_arguments(&function.args)?;
@@ -331,7 +333,7 @@ fn special_functions<'a>() -> impl Iterator<Item = &'a str> {
 
 /// Tells whether a name is that of a built-in function.
 pub(crate) fn is_built_in(functions: &Registry, name: &str) -> bool {
-    // What plans are made of in the place of operators has no meaning in SQL.
+    // Internal functions that replace operators cannot be called from SQL.
     let name = &name.to_lowercase();
     if Arithmetic::of(name).is_some()
         || [CHECKED_CHAIN, CHECKED_CONCAT, STAGED, WIDE_SUM, WRAPPING_SUM].contains(&name.as_str())

@@ -17,7 +17,7 @@ use crate::visit::visit_expressions;
 /// subqueries alone that look one query out.
 const MAX_LEVEL: usize = 1;
 
-/// Writes a column that USING has made of several in terms of these: DataFusion finds them all in conditions.
+/// Qualifies a column that USING has merged. DataFusion would find it ambiguous in predicates.
 pub(super) fn of_merged(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
     if let Some(key) = scope.keys.iter().rfind(|key| key.name == name.value) {
         return key.value(scope, name.span);
@@ -130,8 +130,8 @@ impl Resolver<'_> {
         None
     }
 
-    /// Resolves what follows the name of a relation, which stands `level` queries out. `is_column`
-    /// tells whether a query further in has a column of that name.
+    /// Resolves the rest of a name that starts with a relation `level` queries up. `is_column`
+    /// tells whether an inner query has a column with the relation's name.
     fn of_relation(
         &mut self,
         expr: &mut Expr,
@@ -276,9 +276,9 @@ fn outer_fields(expr: &mut Expr, count: usize, level: usize) {
     *expr = with_fields(column, &fields);
 }
 
-/// Says that a name is that of a relation: DataFusion takes `name.column` for a field where the
-/// inner query has a column of that name. No relation is of the schema that is written here, and
-/// DataFusion finds one of no schema by a name with any.
+/// Marks the first part of a name as a relation, by prefixing an empty schema. DataFusion would
+/// treat `name.column` as a field access if the inner query has a column `name`. It matches a
+/// relation that has no schema with any schema.
 fn mark_relation(expr: &mut Expr) {
     match expr {
         Expr::CompoundIdentifier(names) => names.insert(0, Ident::with_quote('`', "")),

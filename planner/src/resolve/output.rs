@@ -13,8 +13,8 @@ use super::scope::{Columns, Scope};
 use super::star;
 use crate::visit::change_expressions;
 
-/// Gives each column a name of its own, as Flink does: the second `k` is `k0`. Item number `i`
-/// begins at column `starts[i]`; columns of wildcards keep their names, whatever comes before.
+/// Makes column names unique, as Flink does: the second `k` becomes `k0`. Item `i` begins at column
+/// `starts[i]`. Columns from wildcards always keep their names.
 pub(super) fn name_apart(items: &mut [SelectItem], starts: &[usize], columns: &mut Columns) {
     let mut taken: BTreeSet<String> = columns.names().map(str::to_owned).collect();
     if taken.len() == columns.list.len() {
@@ -135,7 +135,7 @@ pub(super) fn fetch_as_limit(query: &mut Query) {
     let rows = Some(fetch.quantity.unwrap_or_else(one));
     match &mut query.limit_clause {
         Some(LimitClause::LimitOffset { limit, .. }) => *limit = rows,
-        // What says both is refused.
+        // A query with both LIMIT and FETCH is rejected elsewhere.
         Some(LimitClause::OffsetCommaLimit { .. }) => {}
         None => {
             let clause =

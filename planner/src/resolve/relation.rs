@@ -359,9 +359,8 @@ impl Resolver<'_> {
     }
 }
 
-/// Names the elements of an array that is unnested as PostgreSQL does: like the relation, where
-/// Gives a joined subquery without a name one that nobody writes: the names of the tables in it mean nothing
-/// outside, and may be those of the other side.
+/// Gives an unnamed subquery in a join a generated alias. The names of its tables are not visible
+/// outside it, and could collide with those of the other side.
 fn name_subquery(factor: &mut TableFactor, number: usize) {
     if let TableFactor::Derived { alias: alias @ None, .. } = factor {
         let name = Ident::with_quote('"', format!("({number})"));
@@ -369,7 +368,7 @@ fn name_subquery(factor: &mut TableFactor, number: usize) {
     }
 }
 
-/// nothing else is said.
+/// Names the column of an unnested array after the relation by default, as PostgreSQL does.
 fn name_elements(arrays: usize, alias: &mut Option<TableAlias>) {
     if arrays != 1 {
         return;

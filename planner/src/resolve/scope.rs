@@ -21,7 +21,7 @@ pub(super) struct Columns {
     pub(super) open: bool,
 }
 
-/// What a name finds.
+/// The result of looking up a column name.
 #[derive(Debug)]
 pub(super) enum Match<'a> {
     /// Nothing.

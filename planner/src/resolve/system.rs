@@ -17,7 +17,7 @@ pub(super) fn name_relation(name: &mut ObjectName, alias: &mut Option<TableAlias
     }
 }
 
-/// Does so with one that is given to a windowing function.
+/// Like [`name_relation`], for the table argument of a windowing function.
 pub(super) fn name_argument(table: &mut Expr) {
     if let Expr::CompoundIdentifier(parts) = table
         && let Some(found) = joined(parts)

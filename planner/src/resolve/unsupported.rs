@@ -14,15 +14,15 @@ use sqlparser::tokenizer::Span;
 use crate::error::{SqlError, SqlErrorCode};
 use crate::visit::visit;
 
-/// Returns a complaint for each part of a statement that is not supported, by its name.
+/// Returns an error for each unsupported construct in a statement.
 pub(super) fn unsupported<T: Visit>(node: &T) -> Vec<SqlError> {
     let mut refusals = Refusals::default();
     let _ = visit(node, &mut refusals);
     refusals.0
 }
 
-/// Returns a complaint for each aggregate or window function in a clause, but for those in queries
-/// inside of it.
+/// Returns an error for each aggregate or window function in a clause, except within its
+/// subqueries.
 pub(super) fn misplaced_aggregates<T: Visit>(
     node: &T,
     clause: &str,

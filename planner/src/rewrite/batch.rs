@@ -31,13 +31,14 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     let compares_nulls = compares_nulls(plan)?;
     let is_volatile = has_expression(plan, Expr::is_volatile_node)?;
     let is_right = |name: &str| match name {
-        // It takes the sum of partial sums where DISTINCT stands beside SUM; these would have to
-        // fit the type of the whole.
+        // With a DISTINCT aggregate and a SUM, it sums partial sums, each of which would have to
+        // fit the result type.
         "single_distinct_aggregation_to_group_by" => !adds_up && !has_alias,
-        // It computes what the first of several conditions has in common with others for all rows,
-        // but those that cannot fail go first.
+        // It evaluates a subexpression of the first predicate for all rows, but guarding may move
+        // other predicates before that one.
         "common_sub_expression_eliminate" => !guards,
-        // It takes rows that a join repeats for the same below DISTINCT, whatever is drawn for each.
+        // Below DISTINCT it treats the rows that a join repeats as equal, even if volatile calls
+        // give them different values.
         "eliminate_join" => !is_volatile,
         ELIMINATE_CROSS_JOIN => !compares_nulls,
         // They name fields of rows in ways that do not survive being shipped.
@@ -60,7 +61,7 @@ pub(crate) fn batch_rules(plan: &LogicalPlan) -> Result<Rules> {
     Ok(rules)
 }
 
-/// Tells whether one of several conditions can fail.
+/// Tells whether an expression with AND or OR can fail.
 fn has_guards(plan: &LogicalPlan) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {

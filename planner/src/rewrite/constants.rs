@@ -56,7 +56,7 @@ fn substitute(expr: Expr, constants: &[(Column, ScalarValue)]) -> Result<Expr> {
     Ok(replaced.data)
 }
 
-/// Reads `column = literal` of equal types, which a row must fulfil to come through.
+/// Matches a predicate `column = literal` whose sides have the same type.
 fn constant(predicate: &Expr) -> Option<(Column, ScalarValue)> {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = predicate else {
         return None;

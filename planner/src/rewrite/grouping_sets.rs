@@ -22,9 +22,9 @@ use rainstorm_engine::graph::ChangelogMode;
 use crate::inspect::internal_name;
 use crate::stream::{Results, derive};
 
-/// What the id of a row's set is called on the way.
+/// The name of the internal column that holds the id of a row's set.
 const SET: &str = "grouping set";
-/// Keys that have a bit in an id, beside those that tell equal sets apart.
+/// The maximum number of keys. Each has one bit in an id, and the other bits number duplicate sets.
 const KEYS_MAX: usize = 48;
 
 /// Rewrites an aggregation by several sets of keys.
@@ -51,8 +51,8 @@ pub(super) fn expand_grouping_sets(plan: LogicalPlan) -> Result<Transformed<Logi
     all.project(columns)?.build().map(Transformed::yes)
 }
 
-/// Returns the id of each set as GROUPING reads it: a bit for each key that it lacks, the lowest for the
-/// last key, and above these how many equal sets stand before it.
+/// Returns the id of each set as GROUPING expects it. It has one bit for each missing key, the
+/// lowest for the last key. The bits above count earlier duplicates of the set.
 fn ids(sets: &GroupingSet, keys: &[&Expr]) -> Result<Vec<u64>> {
     let sets: Vec<Vec<&Expr>> = match sets {
         GroupingSet::Rollup(all) => {

@@ -97,7 +97,7 @@ fn last_rules() -> Rules {
 pub(crate) fn rewrite(plan: LogicalPlan, results: Results, awaited: bool) -> Result<LogicalPlan> {
     let plan = walk(plan, &[&grouping_sets::expand_grouping_sets], &[])?;
     let plan = volatile::project_volatile_calls(run(rules(&plan)?, plan)?, results)?;
-    // A Top-N takes rows back, also where the OVER that it is made of did not.
+    // A Top-N emits retractions even if the OVER that it replaced did not.
     let plan = volatile::project_volatile_calls(top_n::detect_top_n(plan, results)?, results)?;
     stream::check(&stream::derive(&plan, results)?)?;
     // Only now subqueries are joins, which may wait for watermarks.
@@ -129,7 +129,7 @@ pub(crate) fn run(rules: Rules, plan: LogicalPlan) -> Result<LogicalPlan> {
     let optimized =
         unnest_keys::hide_unnest_keys(staged::compile_staged_expressions(plan)?, optimize);
     optimized.and_then(with_checked_constants).map_err(|error| match error.find_root() {
-        // Columns are lost or doubled where conditions are pulled out of subqueries.
+        // Decorrelation lost or duplicated a column when it pulled a predicate out of a subquery.
         DataFusionError::SchemaError(..) => correlated(),
         _ => error,
     })

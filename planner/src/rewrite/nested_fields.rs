@@ -18,7 +18,7 @@ pub(crate) fn prune_nested_fields(plan: LogicalPlan) -> Result<Transformed<Logic
     }
 }
 
-/// Does so for aggregations alone: a stream's source takes in the projections above it.
+/// Prunes below aggregations only. A streaming source prunes for the projections above it.
 pub(super) fn prune_below_aggregates(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Aggregate(_) => below(plan, &mut Vec::new()),

@@ -83,7 +83,7 @@ fn of_limit(limit: Limit, results: Results) -> Result<Transformed<LogicalPlan>> 
         input => (input, Vec::new()),
     };
     let known = derive(input, results)?.properties;
-    // An outer join takes rows back although final ones are wanted.
+    // An outer join emits retractions even if only final rows are wanted.
     let stays_updated = results == Results::Final && known.changes == ChangelogMode::Retract;
     if !stays_updated && !needs_top_n(&order_by, input.schema(), &known) {
         return Ok(Transformed::no(LogicalPlan::Limit(limit)));
@@ -157,8 +157,8 @@ fn of_filter(filter: Filter, results: Results) -> Result<Transformed<LogicalPlan
     }))
 }
 
-/// Tells whether the first rows are better found by counting, which takes none back: by arrival, and by event time
-/// where updates are not taken.
+/// Tells whether a running count is better than a Top-N, because it never retracts. That holds for
+/// arrival order, and for event-time order if the sink cannot take updates.
 fn is_counted(window: &Window, results: Results) -> Result<bool> {
     let input = derive(&window.input, results)?.properties;
     let may_wait = results == Results::Final && !input.bounded;
@@ -181,7 +181,7 @@ fn numbering(window: &Window) -> Option<(Ranking, Column)> {
     is_plain.then_some((ranking, window.schema.columns().pop()?))
 }
 
-/// Reads an upper bound on a number, and whether that is all that a condition says.
+/// Extracts an upper bound on the rank, and whether the bound implies the whole predicate.
 fn bound(condition: &Expr, number: &Column) -> Option<(u64, bool)> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else { return None };
     let (op, limit) = match (left.as_ref(), right.as_ref()) {

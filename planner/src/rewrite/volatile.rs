@@ -56,7 +56,7 @@ fn computes_over_updates(node: &LogicalPlan, results: Results) -> Result<bool> {
 #[derive(Default)]
 struct Values {
     calls: Vec<Expr>,
-    /// How many columns were made before, so that each has a name of its own.
+    /// The number of columns added so far, which keeps their names unique.
     appended: usize,
     /// The inputs of the node that is being rewritten.
     taken: Vec<DFSchemaRef>,
@@ -105,8 +105,9 @@ impl Values {
         node.with_new_exprs(exprs.collect::<Result<_>>()?, vec![self.append_to(input)?])
     }
 
-    /// A key is drawn for its side's rows. The rest of a condition is for each pair of an inner join, and for each left
-    /// row of others, which keep no pairs.
+    /// A volatile join key is evaluated once per row of its side. The rest of the predicate is
+    /// evaluated once per pair for an inner join, and once per left row for other joins, which
+    /// store no pairs.
     fn of_join(&mut self, mut join: Join) -> Result<LogicalPlan> {
         let of_pairs =
             join.filter.take_if(|it| it.is_volatile() && join.join_type == JoinType::Inner);

@@ -20,7 +20,7 @@ pub(super) fn drop_unused_watermarks(plan: &LogicalPlan, awaited: bool) -> Resul
     without_unused(&derive(plan, Results::Changes)?, awaited)
 }
 
-/// `awaited` tells whether somebody above waits for the node's watermark.
+/// `awaited` tells whether a node above needs this node's watermark.
 fn without_unused(node: &Derived<'_>, awaited: bool) -> Result<LogicalPlan> {
     let inputs = node.inputs.iter().zip(node.awaited(awaited));
     let inputs = inputs.map(|(input, awaited)| without_unused(input, awaited));
@@ -62,7 +62,7 @@ fn through_filter(filter: Filter) -> Result<Transformed<LogicalPlan>> {
     }))
 }
 
-/// Tells whether the source that a plan prepares rows of applies a condition on them itself.
+/// Tells whether a predicate can be pushed down into the source below a plan.
 fn is_enforced(condition: Expr, plan: &LogicalPlan) -> bool {
     let bare = |column: Column| Expr::Column(Column::new_unqualified(column.name));
     let (input, columns) = match plan {

@@ -93,7 +93,7 @@ pub(super) fn distinct(input: &Properties, results: Results) -> Properties {
     grouped(&groups, columns, input, emission(columns, 0, input, results))
 }
 
-/// Says what comes of rows that are grouped by these columns of theirs (`None`: an expression).
+/// Returns the properties of rows grouped by these input columns. `None` is a computed key.
 fn grouped(groups: &[Option<usize>], columns: usize, input: &Properties, emit: Emit) -> Properties {
     let mut times: Vec<Option<TimeColumn>> =
         groups.iter().map(|group| input.times[(*group)?]).collect();
@@ -108,7 +108,7 @@ fn grouped(groups: &[Option<usize>], columns: usize, input: &Properties, emit: E
             ..input.clone()
         };
     }
-    // What changes a group has the group's time, which is above the watermark.
+    // A row that changes a group has the group's time, which is above the watermark.
     times.iter_mut().filter(|time| **time == Some(TimeColumn::Processing)).for_each(|time| {
         *time = None;
     });
@@ -127,8 +127,8 @@ fn grouped(groups: &[Option<usize>], columns: usize, input: &Properties, emit: E
     }
 }
 
-/// Of rows that wait for the end of a window, only times that are not before that end are left:
-/// the window's own, and those of windows that contain it.
+/// Keeps the time attributes that remain valid for rows held until a window closes: those of the
+/// window, and of windows that contain it.
 pub(super) fn times_of_window(
     times: Vec<Option<TimeColumn>>,
     window: RowWindow,

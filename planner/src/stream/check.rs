@@ -43,7 +43,7 @@ fn refuse(message: String, help: &str) -> Result<()> {
     Err(fail(unsupported(Span::empty(), message).with_help(help)))
 }
 
-/// A table as of a time stands on the right of a join, alone.
+/// FOR SYSTEM_TIME AS OF is allowed only as the whole right side of a join.
 fn table_as_of(node: &Derived<'_>, is_looked_up: bool) -> Result<()> {
     if node_of::<TemporalTable>(node.plan).is_some() && !is_looked_up {
         let message = "FOR SYSTEM_TIME AS OF outside the right side of a join is not supported";
@@ -70,7 +70,7 @@ fn awaited_watermark(node: &Derived<'_>) -> Result<()> {
     )
 }
 
-/// Windows are cut by a time, which may have been one only of a part of the plan.
+/// A window's time column must still be a time attribute after optimization.
 fn window_time(node: &Derived<'_>) -> Result<()> {
     let (Some(table), [input]) = (node_of::<WindowTable>(node.plan), node.inputs.as_slice()) else {
         return Ok(());
@@ -85,7 +85,7 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
             "a retraction could fall into a different window than the row that it retracts",
         );
     };
-    // Where no watermark comes before the end nothing is late.
+    // Nothing is late if no watermark arrives before the end of the input.
     let watermark = input.properties.watermark;
     let is_held = matches!(watermark, OutputWatermark::None | OutputWatermark::HeldToEnd(_));
     if is_held || input.properties.keeps_windows_open() {
@@ -105,7 +105,8 @@ fn window_time(node: &Derived<'_>) -> Result<()> {
     ))
 }
 
-/// A row that is taken back must have the values with which it came. Projections and filters keep them.
+/// A retraction must carry the same values as its row. Only projections and filters remember
+/// volatile values.
 fn values_of_updates(node: &Derived<'_>) -> Result<()> {
     let updated = |input: &Derived<'_>| input.properties.changes == ChangelogMode::Retract;
     if !node.inputs.iter().any(updated)

@@ -54,8 +54,8 @@ pub(super) fn is_fine(data_type: &DataType) -> bool {
 struct Term {
     time: Time,
     plus_ms: i64,
-    /// By how many milliseconds at most it differs from that, where a cast changes its unit or the
-    /// length is not whole: bounds are so much wider, and the condition stays.
+    /// The maximum error in milliseconds, if a cast changes the unit or the interval is not exact.
+    /// The bounds are widened by it, and the predicate is kept.
     off_ms: i64,
 }
 

@@ -122,8 +122,9 @@ fn compared(join: &Join, left: &Properties, right: &Properties) -> Vec<Compared>
     found
 }
 
-/// Finds the window on which a join compares its sides: both ends of it, or one that names it. Of
-/// several it is the one that was cut first; equalities of the others are conditions as any.
+/// Finds the window on which a join matches its sides, by both bounds or by one column that
+/// identifies it. If there are several, it is the innermost; the other equalities are ordinary
+/// keys.
 fn window_pairs(join: &Join, left: &Properties, right: &Properties) -> Option<WindowPairs> {
     let all = compared(join, left, right);
     let mut windows: Vec<(RowWindow, RowWindow)> =
@@ -158,7 +159,7 @@ fn bounds(join: &Join, left: &Properties, right: &Properties) -> Result<Option<B
     }))
 }
 
-/// Says what comes out of a join.
+/// Derives the properties of a join.
 ///
 /// # Errors
 /// If the join refers to a missing column.
@@ -216,7 +217,8 @@ pub(super) fn properties(join: &Join, left: &Properties, right: &Properties) -> 
     })
 }
 
-/// Says what comes out of a join in a plan that is bound only: what bounds it may stand above it.
+/// Derives the properties of a join before optimization, when its time bounds may still be in a
+/// filter above it.
 ///
 /// # Errors
 /// As [`properties`].
@@ -231,8 +233,8 @@ pub(super) fn bound_properties(
     Ok(Properties { times, watermark: left.watermark.least(right.watermark), ..known })
 }
 
-/// Tells whether rows of a join of all rows are taken back: a row that came out without a partner is
-/// when it gets one.
+/// Returns the changelog mode of a regular join. An unmatched row is retracted when it gets a
+/// match.
 fn changes_of(join_type: JoinType, inputs: ChangelogMode) -> ChangelogMode {
     match join_type {
         JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi => inputs,
@@ -240,8 +242,8 @@ fn changes_of(join_type: JoinType, inputs: ChangelogMode) -> ChangelogMode {
     }
 }
 
-/// Finds columns that tell the rows of a join apart: those of one side where each of its rows has at
-/// most one partner, else those of both sides.
+/// Derives the unique keys of a join: the key of one side if each of its rows has at most one
+/// match, or else the keys of both sides together.
 fn upsert_keys(join: &Join, left: &Properties, right: &Properties) -> Vec<Vec<usize>> {
     let first = |side: &Properties| side.upsert_keys.first().cloned();
     let shift = left.times.len();

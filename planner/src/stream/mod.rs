@@ -102,7 +102,7 @@ pub(crate) fn is_updated(plan: &LogicalPlan) -> Result<bool> {
     Ok(derived.properties.changes == ChangelogMode::Retract)
 }
 
-/// A rule that tells what is known of a node's rows, given what is known of its inputs'.
+/// Derives a node's properties from those of its inputs.
 type Rule<'r> = &'r dyn Fn(&LogicalPlan, &[&Properties]) -> Result<Properties>;
 
 fn derive_by<'p>(plan: &'p LogicalPlan, rule: Rule<'_>) -> Result<Derived<'p>> {

@@ -78,7 +78,7 @@ macro_rules! known_nodes {
     ($($node:ty),*) => {
         $(impl sealed::Known for $node {})*
 
-        /// Derives what is known of the rows of whichever node of ours this is.
+        /// Derives the properties of any extension node.
         ///
         /// # Errors
         /// As [`Node::properties`].

@@ -157,8 +157,8 @@ fn whole(value: &ScalarValue) -> Option<i64> {
     i64::try_from(number.ok()?).ok().filter(|number| *number >= 0)
 }
 
-/// Unless calls are [running](RunningCalls), a row that comes may change what was computed of others. Of rows that end it
-/// is computed once then.
+/// Unless the calls are [running](RunningCalls), a new row can change the results of earlier rows.
+/// Bounded input is then computed once, at its end.
 pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
     let columns = window.schema.fields().len();
     let Some(running) = RunningCalls::of(window, input) else {
@@ -183,7 +183,7 @@ pub(super) fn properties(window: &Window, input: &Properties) -> Properties {
     known
 }
 
-/// Says what comes of rows to which columns are appended that any other row of their key may change.
+/// Returns the properties of rows with appended columns that any other row of their key can change.
 pub(super) fn recomputed(columns: usize, input: &Properties) -> Properties {
     Properties {
         changes: if input.bounded { ChangelogMode::AppendOnly } else { ChangelogMode::Retract },

@@ -109,7 +109,7 @@ impl TimeColumn {
     }
 }
 
-/// Tells whether rows of two streams together are taken back.
+/// Returns the changelog mode of two merged streams.
 pub(super) fn together(one: ChangelogMode, other: ChangelogMode) -> ChangelogMode {
     if one == other { one } else { ChangelogMode::Retract }
 }

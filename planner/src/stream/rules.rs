@@ -9,8 +9,8 @@ use super::{aggregate, join, nodes, over};
 use crate::catalog::CatalogTable;
 use crate::inspect::describe;
 
-/// Derives what is known of a node's rows from what is known of its inputs'. There is no rule for
-/// "the others" on purpose: a kind of node without a rule must not compile.
+/// Derives a node's properties from those of its inputs. There is deliberately no wildcard arm: a
+/// new kind of node must not compile without a rule.
 ///
 /// # Errors
 /// If a table's options are invalid, or the plan refers to a missing column.
@@ -57,7 +57,7 @@ pub(super) fn properties(
     })
 }
 
-/// Returns what is known of a node's only input.
+/// Returns the properties of a node's only input.
 pub(super) fn only<'a>(inputs: &[&'a Properties]) -> Result<&'a Properties> {
     let [input] = inputs else {
         return plan_err!("expected one input, found {}", inputs.len());
@@ -65,7 +65,7 @@ pub(super) fn only<'a>(inputs: &[&'a Properties]) -> Result<&'a Properties> {
     Ok(input)
 }
 
-/// A view stands for its plan by the time that it is asked about.
+/// Views have been inlined by the time that this is called.
 fn is_bounded(table: &TableScan) -> Result<bool> {
     match CatalogTable::definition_of(&table.source) {
         Some(definition) => Ok(describe(definition)?.bounded),
@@ -149,7 +149,7 @@ fn united(union: &Union, inputs: &[&Properties]) -> Properties {
     known
 }
 
-/// Windows are the same where their parts stand in the same columns: numbers are each input's own.
+/// Window numbers are local to each input, so windows match if their parts are in the same columns.
 fn common_times(
     one: &[Option<TimeColumn>],
     other: &[Option<TimeColumn>],

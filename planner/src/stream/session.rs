@@ -140,7 +140,7 @@ impl UserDefinedLogicalNodeCore for SessionTable {
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
         let columns = self.input.schema().fields().len();
         if self.is_of_lines {
-            // All columns tell which row is taken back.
+            // All columns are needed to identify the row that a line retracts.
             return Some(vec![(0..columns).collect()]);
         }
         Some(vec![output_columns.iter().copied().filter(|column| *column < columns).collect()])

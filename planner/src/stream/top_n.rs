@@ -83,7 +83,7 @@ impl Node for TopN {
         let columns = self.schema.fields().len();
         let place = |key: &Expr| column_of(key, self.input.schema());
         let keys = self.keys.iter().map(place).collect::<Option<Vec<usize>>>();
-        // Within a key, numbers tell rows apart, or there is only one.
+        // Within a key the rank is unique, or there is only one row.
         let own = keys.filter(|_| self.ranking == Ranking::RowNumber).and_then(|mut keys| {
             if self.last - self.offset.min(self.last) > 1 {
                 keys.push(self.number.as_ref().map(|_| columns - 1)?);
@@ -108,7 +108,7 @@ impl Node for TopN {
         Ok(Properties {
             changes,
             upsert_keys: own.into_iter().chain(input.upsert_keys.iter().cloned()).collect(),
-            // A row may be emitted when one of any age is taken back.
+            // A retraction can promote a row of any age.
             times: vec![None; columns],
             watermark: OutputWatermark::None,
             waits: false,

@@ -134,12 +134,14 @@ pub(crate) fn columns_of(value: &Expr) -> Vec<Column> {
     columns.into_iter().cloned().collect()
 }
 
-/// Tells whether rows are sorted by chance alone: they might else be left without a column.
+/// Tells whether a sort key is random and reads no column. The rows might otherwise be left without
+/// any column.
 fn is_random_sort_key(plan: &LogicalPlan, expr: &Expr) -> bool {
     matches!(plan, LogicalPlan::Sort(_)) && expr.is_volatile() && !expr.any_column_refs()
 }
 
-/// Tells whether a condition of an inner join has to be a filter above it. An equality may be its key, and is never copied.
+/// Tells whether a predicate of an inner join must become a filter above it. An equality can be a
+/// join key, and is never duplicated.
 fn must_filter_above(condition: &Expr) -> bool {
     let is_equality = matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }));
     has_subquery(condition) || !(is_equality || nondeterministic_calls(condition).is_empty())

@@ -38,10 +38,10 @@ pub(crate) fn rewrite_lateral_unnest(
     Ok(Transformed::no(plan))
 }
 
-/// What an UNNEST in FROM returns: the columns of a projection of the elements of one array.
+/// An UNNEST in FROM: a projection over the elements of one array.
 struct Elements<'a> {
     array: &'a Expr,
-    /// What the elements are called in the projection.
+    /// The name of the element column in the projection.
     element: &'a Column,
     columns: &'a [Expr],
 }
@@ -50,7 +50,7 @@ impl<'a> Elements<'a> {
     fn of(join: &'a Join) -> Option<Self> {
         let is_cross =
             join.on.is_empty() && join.filter.as_ref().is_none_or(|filter| *filter == lit(true));
-        // Without a partner a row of the left side is to be shown: a condition is more than a filter.
+        // A left join keeps unmatched rows, so its predicate cannot become a filter.
         if !(join.join_type == JoinType::Inner || join.join_type == JoinType::Left && is_cross) {
             return None;
         }
@@ -108,7 +108,7 @@ impl<'a> Elements<'a> {
     }
 }
 
-/// What the elements are called on the way.
+/// The name of the internal element column.
 const ELEMENT: &str = "__element";
 
 /// Makes an array without elements NULL, of which a row stays where nulls are preserved.

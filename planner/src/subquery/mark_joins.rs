@@ -47,7 +47,8 @@ impl OptimizerRule for MarkSubqueries {
     }
 }
 
-/// Returns the mark and the join that DataFusion makes of a test as a part of a condition.
+/// Returns the mark column and the join that DataFusion builds for a subquery predicate in a
+/// filter.
 fn marked(
     test: &Expr,
     input: &Arc<LogicalPlan>,

@@ -96,10 +96,10 @@ pub(crate) fn rename_shadowing_columns(mut expr: Expr) -> Result<Transformed<Exp
     Ok(Transformed::yes(expr))
 }
 
-/// Where a part of a condition stands.
+/// The position of a subexpression within a predicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Position {
-    /// All rows have to fulfil it.
+    /// A top-level conjunct, which every row must satisfy.
     Conjunct,
     /// Only whether it is true matters.
     Truth,
@@ -194,14 +194,15 @@ impl PredicateRewriter<'_> {
 
     fn compared(&self, test: SetComparison) -> Result<Transformed<Expr>> {
         refuse_numbered(&test.subquery, false)?;
-        // What holds for one row holds for any and for all.
+        // For a single row, ANY and ALL are a plain comparison.
         if is_one_row(&test.subquery)? {
             let row = Box::new(Expr::ScalarSubquery(test.subquery));
             return Ok(Transformed::yes(Expr::BinaryExpr(BinaryExpr::new(
                 test.expr, test.op, row,
             ))));
         }
-        // DataFusion would take the query's column, once that is cast, for the one in its conditions.
+        // After a cast, DataFusion would confuse the subquery's column with the one in its
+        // predicates.
         let Some(op) = test.op.swap().filter(|_| !test.subquery.outer_ref_columns.is_empty())
         else {
             let subquery = apart(&test.subquery, &test.expr)?;
@@ -215,12 +216,12 @@ impl PredicateRewriter<'_> {
         }))
     }
 
-    /// Tells whether a row of a query fulfils a condition on its being equal.
+    /// Builds an EXISTS for a row of the subquery that satisfies `condition(row = operand)`.
     fn matches(&self, test: &InSubquery, condition: impl Fn(Expr) -> Expr) -> Result<Expr> {
         self.has_row(&test.subquery, Operator::Eq, &test.expr, condition)
     }
 
-    /// Tells whether a row of a query fulfils a condition on `row op expr`.
+    /// Builds an EXISTS for a row of the subquery that satisfies `condition(row op expr)`.
     fn has_row(
         &self,
         subquery: &Subquery,
@@ -257,7 +258,7 @@ fn three_valued(is_true: Expr, is_unknown: Expr) -> Result<Expr> {
     when(is_true, lit(true)).when(is_unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(false))
 }
 
-/// Returns the one test on which a [three-valued](three_valued) condition is true.
+/// Returns the test under which a [three-valued](three_valued) predicate is true.
 fn only_truth(case: &Case) -> Option<&Expr> {
     let [(test, yes), (_, unknown)] = case.when_then_expr.as_slice() else { return None };
     let is_one = case.expr.is_none()

@@ -47,7 +47,7 @@ fn joined(
     let mut rows = LogicalPlanBuilder::from(Arc::clone(query));
     let mut value = only_column(&rows);
     if !is_global_aggregate(query) {
-        // An aggregate shows what stands at a flush, and not each row that replaces another.
+        // An aggregate emits only the net rows at each flush, and hides intermediate replacements.
         let all = functions.udaf("array_agg")?.call(vec![value]).alias(ROWS);
         rows = rows.aggregate(Vec::<Expr>::new(), [all])?;
         value = functions.udf("element")?.call(vec![only_column(&rows)]);

@@ -41,7 +41,7 @@ pub(super) fn is_relative(path: &str) -> bool {
     }
 }
 
-/// Where tables can be.
+/// The supported URL schemes.
 const SCHEMES: [&str; 2] = ["file", "sdfs"];
 
 /// Finds the scheme of a path and what comes behind its colon. A file's name may have a colon, too.
@@ -52,7 +52,7 @@ fn scheme(path: &str) -> Option<(&str, &str)> {
     (is_name && (rest.starts_with('/') || SCHEMES.contains(&scheme))).then_some((scheme, rest))
 }
 
-/// Says what is wrong with the scheme of a URL, if anything is.
+/// Returns an error message if the scheme of a URL is not supported.
 pub(super) fn wrong_scheme(url: &str) -> Option<String> {
     let (scheme, _) = url.split_once("://")?;
     let known = SCHEMES.join(", ");

@@ -24,9 +24,8 @@ use crate::stream::{TopN, node_of};
 const COPIES: &str = "copies of the row";
 const AGE: &str = "age of the change";
 
-/// Returns the rows that stand after all changes: each as often as it has come and was not taken back.
-/// The order of the lines does not count, so they are read like those of any table, and a row that is taken
-/// back before it has come waits for that.
+/// Returns the net rows of a changelog: each row once per insertion that was not retracted. The
+/// order of the lines does not matter, so a retraction may be read before its insertion.
 pub(super) fn rows(lines: LogicalPlanBuilder, functions: &Registry) -> Result<LogicalPlanBuilder> {
     let mut row: Vec<Expr> = lines.schema().iter().map(Expr::from).collect();
     let weight = functions.udf(CHANGE_WEIGHT)?.call(vec![row.remove(0)]);
@@ -78,8 +77,8 @@ fn reads_upserts(plan: &LogicalPlan) -> bool {
     }
 }
 
-/// Returns the rows that stand after all upserts: the last line of each key, unless it is a deletion. Lines say where
-/// they stand, so they too may be read in any order.
+/// Returns the net rows of an upsert table: the last line of each key, unless it is a deletion.
+/// Each line carries its position, so the lines may be read in any order.
 pub(super) fn last_rows(
     lines: LogicalPlanBuilder,
     key: &[String],

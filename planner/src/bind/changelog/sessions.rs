@@ -16,8 +16,8 @@ use crate::stream::{
 };
 use crate::walk::walk;
 
-/// Cuts the lines of such a table into sessions in place of its rows, unless windows stand on sessions: these go on
-/// with updates.
+/// Assigns the lines of a changelog to sessions instead of its rows. This is skipped if another
+/// window is built on a session; those windows keep an updating input.
 pub(super) fn window_changelog_lines(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_session = |plan: &LogicalPlan| Ok(node_of::<SessionTable>(plan).is_some());
     let stands_on_session = |plan: &LogicalPlan| {

@@ -18,8 +18,8 @@ use crate::walk::{is_subquery, walk};
 
 const KIND: &str = "kind of the change";
 
-/// Cuts the lines of such a table into windows in place of its rows, and adds them up in each: what stands when it is
-/// over comes out once. To all else the table has no watermark, and a row of any age may be changed.
+/// Assigns the lines of a changelog to windows and sums them in each, so that a window emits its
+/// net rows once. All other nodes see no watermark, because a row of any age can change.
 pub(in crate::bind) fn window_changelog_lines(
     plan: LogicalPlan,
     functions: &Registry,
@@ -60,7 +60,8 @@ pub(super) fn timed_lines(plan: &LogicalPlan, time: &Expr) -> Result<Option<Logi
     Ok((time_of(&lines, time)? == Some(TimeColumn::Event)).then_some(lines))
 }
 
-/// Returns the changes of a plan's rows with their kinds last, where each comes of one line of a changelog.
+/// Returns the changes of a plan, with the row kind as the last column, if each change derives from
+/// one line of a changelog.
 fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     if matches!(plan, LogicalPlan::Unnest(_)) {
         return scanned(plan);
@@ -72,7 +73,7 @@ fn lines(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let ([input], false) = (inputs.as_slice(), exprs.iter().any(varies)) else { return Ok(None) };
     let Some(lines) = lines(input)? else { return Ok(None) };
     if let LogicalPlan::Projection(_) = plan {
-        // A retraction is of the row that has all of its values, also those that nobody asks for.
+        // A retraction matches a row by all its values, including columns that are not selected.
         let name = |name: String| internal_name(name, &[plan.schema()]);
         let mut dropped = columns(&lines);
         dropped.pop();
@@ -100,7 +101,7 @@ pub(super) fn last_column(plan: &LogicalPlan, name: String) -> Expr {
 
 /// Returns what [`rows`](super::rows) adds up.
 fn scanned(rows: &LogicalPlan) -> Result<Option<LogicalPlan>> {
-    // A projection and a filter stand between the UNNEST and the sum.
+    // A projection and a filter lie between the UNNEST and the sum.
     let mut nodes = std::iter::successors(Some(rows), |plan| plan.inputs().pop());
     if let Some(LogicalPlan::Aggregate(sum)) = nodes.nth(3)
         && counts_copies(sum)

@@ -16,7 +16,7 @@ use crate::parse::interval::length_ms;
 
 /// Puts the window's columns in place of the functions that name them.
 pub(super) struct WindowColumns<'a> {
-    /// What the query groups by.
+    /// The window in GROUP BY.
     window: Option<&'a Function>,
     /// The kinds of times that are asked for, each with its place.
     pub(super) asked: Vec<Ident>,

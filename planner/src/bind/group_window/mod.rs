@@ -69,7 +69,7 @@ fn rewrite_select(select: &mut Select) -> Result<Option<Function>> {
     break_with(visit_mut(&mut select.projection, &mut columns))?;
     break_with(visit_mut(&mut select.having, &mut columns))?;
     let mut asked = columns.asked;
-    // What stands elsewhere belongs to no window.
+    // Auxiliary functions in any other clause belong to no window.
     break_with(visit_mut(select, &mut WindowColumns::of(None)))?;
     let Some(call) = window else { return Ok(None) };
     let count = if asked.is_empty() { 2 } else { 3 };
@@ -111,7 +111,7 @@ fn is_window(key: &Expr) -> bool {
     matches!(key, Expr::Function(call) if kind(call).is_some())
 }
 
-/// Returns the window that a name in GROUP BY stands for: `SELECT tumble(…) AS w … GROUP BY w`.
+/// Resolves an alias in GROUP BY to its window: `SELECT tumble(…) AS w … GROUP BY w`.
 fn aliased_window(key: &Expr, items: &[SelectItem]) -> Option<Expr> {
     let Expr::Identifier(name) = key else { return None };
     items.iter().find_map(|item| match item {
@@ -138,8 +138,8 @@ fn take_rows(select: &mut Select) -> TableFactor {
     TableFactor::Derived { lateral: false, subquery, alias: None, sample: None }
 }
 
-/// Puts a window around a table, which keeps its alias. `asked` are names of further arguments, `keys`
-/// what has windows of its own.
+/// Wraps a table in a windowing function and keeps its alias. `asked` names further marker
+/// arguments, and `keys` are the partition keys of sessions.
 fn wrap(
     relation: &mut TableFactor,
     call: &Function,

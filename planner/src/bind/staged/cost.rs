@@ -27,7 +27,7 @@ const COALESCED: usize = 5;
 /// The decoder refuses more than 100 nested messages, and a literal has up to five.
 const HEIGHT_MAX: usize = 95;
 
-/// Makes the expression that stands for steps and their arguments.
+/// Builds the call that replaces an expression, from its steps and arguments.
 type Replace<'a> = &'a dyn Fn(Vec<Step>, Vec<Expr>) -> Expr;
 
 /// Replaces the deep expressions in a part of a statement.

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use datafusion::logical_expr::Volatility;
-use rainstorm_engine::function::{argument_column, is_drawn, step_column};
+use rainstorm_engine::function::{argument_column, is_non_deterministic, step_column};
 use sqlparser::ast::{Expr, FunctionArguments, Ident, Value, VisitorMut};
 
 use crate::resolve::{expansion, is_unexpanded};
@@ -70,7 +70,7 @@ pub(super) fn is_argument(context: QueryContext<'_>, expr: &Expr) -> bool {
                 matches!(&call.args, FunctionArguments::List(list) if !list.args.is_empty());
             context.functions.scalar(&call.name.to_string()).is_none_or(|function| {
                 let is_volatile = function.signature().volatility == Volatility::Volatile;
-                is_volatile && (!has_arguments || is_drawn(&function))
+                is_volatile && (!has_arguments || is_non_deterministic(&function))
             })
         }
         _ => false,
@@ -126,9 +126,9 @@ impl Input {
 impl Splitter<'_> {
     fn argument(&mut self, expr: Expr) -> Input {
         let arguments = &mut self.split.arguments;
-        let is_drawn = matches!(&expr, Expr::Function(call)
-            if self.context.functions.scalar(&call.name.to_string()).is_some_and(|it| is_drawn(&it)));
-        if let Some(known) = self.known.get(&expr).filter(|_| !is_drawn) {
+        let is_non_deterministic = matches!(&expr, Expr::Function(call)
+            if self.context.functions.scalar(&call.name.to_string()).is_some_and(|it| is_non_deterministic(&it)));
+        if let Some(known) = self.known.get(&expr).filter(|_| !is_non_deterministic) {
             return *known;
         }
         let input = Input::Argument(arguments.len());

@@ -45,20 +45,20 @@ struct Call {
     names: &'static [&'static str],
     args: Vec<FunctionArg>,
     alias: Option<TableAlias>,
-    /// Where the function's name stands.
+    /// The position of the function's name.
     span: Span,
 }
 
-/// Names of arguments by which a group window says what else it needs; nobody can write them.
+/// Marks a call that was a group window. Users cannot write this or the following argument names.
 pub(super) const GROUPED: &str = "GROUP BY";
 /// The window's time must be an event time: TUMBLE_ROWTIME is asked for.
 pub(super) const ROWTIME: &str = "its ROWTIME";
 /// The window's time must be a processing time: TUMBLE_PROCTIME is asked for.
 pub(super) const PROCTIME: &str = "its PROCTIME";
 
-/// What a group window is grouped by beside itself: each of these has sessions of its own.
+/// Carries the other GROUP BY keys of a group window, which partition its sessions.
 pub(super) const KEYS: &str = "its keys";
-/// Of the query that stands for the table only FROM and WHERE count, whose tables keep their names.
+/// Marks a subquery of which only FROM and WHERE are used, so that its tables keep their names.
 pub(super) const UNSELECTED: &str = "its FROM";
 
 /// Returns the names of a windowing function's arguments.
@@ -258,7 +258,7 @@ impl Call {
         })
     }
 
-    /// Returns the table that is cut into windows.
+    /// Returns the table argument.
     fn data(&self) -> Result<TableFactor> {
         let (data, hints) = match self.argument("DATA")? {
             Some(SqlExpr::Prefixed { value, .. }) => {
@@ -364,7 +364,7 @@ impl Call {
     }
 }
 
-/// Says what makes a column of this name a time, or why it is one no more.
+/// Returns a hint on how to make a column a time attribute, or on why it no longer is one.
 fn no_time(input: &LogicalPlan, column: &str) -> String {
     let is_its = |plan: &LogicalPlan| {
         let watermark = node_of::<Watermark>(plan);
@@ -385,8 +385,8 @@ fn no_time(input: &LogicalPlan, column: &str) -> String {
     format!("declare WATERMARK FOR {column} in CREATE TABLE, or a column AS PROCTIME(){but}")
 }
 
-/// Returns whose time it is, where windows can be cut by a column of this time. Of a window only its
-/// time goes on being one; start and end are data.
+/// Returns the time domain if a column can assign windows. Of the window columns only `window_time`
+/// can; the start and end are plain data.
 fn cut_by(time: TimeColumn) -> Option<TimeDomain> {
     match time {
         TimeColumn::Event => Some(TimeDomain::Event),
@@ -436,7 +436,7 @@ fn named(names: Vec<Ident>, hints: &[SqlExpr]) -> TableFactor {
 fn resolve(schema: &DFSchema, names: &[Ident]) -> Result<Column> {
     let wanted = names.last().map(|name| name.value.as_str()).unwrap_or_default();
     let table = names.iter().nth_back(1).map(|name| name.value.as_str());
-    // An alias of the only table stands above the window.
+    // The alias of a single table is applied above the window.
     let is_foreign = |column: &Column| column.relation.as_ref().map(TableReference::table) != table;
     let found =
         schema.columns().into_iter().filter(|column| column.name == wanted).min_by_key(is_foreign);

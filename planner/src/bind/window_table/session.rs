@@ -13,7 +13,7 @@ use crate::inspect::internal_name;
 use crate::stream::{SessionTable, TimeDomain, WINDOW_COLUMNS, WindowTable, plan_of};
 
 impl Call {
-    /// Plans SESSION, whose windows are cut by the rows of each key.
+    /// Plans SESSION, whose window bounds depend on the rows of each key.
     pub(super) fn sessions(&self, context: &mut dyn RelationPlannerContext) -> Result<LogicalPlan> {
         let input = self.input(context)?;
         let (time, domain) = self.time(&input)?;

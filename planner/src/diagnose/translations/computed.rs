@@ -45,7 +45,7 @@ fn has_several(types: &str) -> bool {
     })
 }
 
-/// What functions are called that people write in another way.
+/// Returns the SQL spelling of a function that has special syntax.
 fn sql_name(function: &str) -> String {
     match function {
         "array_element" => "[…]".to_owned(),
@@ -62,7 +62,7 @@ fn sql_name(function: &str) -> String {
     }
 }
 
-/// Says what a function of one argument takes, where that is short and has a name in SQL.
+/// Lists the types that a one-argument function accepts, if all of them have simple SQL names.
 fn takes(candidates: &str) -> Option<String> {
     let mut types: Vec<&str> = Vec::new();
     for candidate in candidates.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -77,7 +77,7 @@ fn takes(candidates: &str) -> Option<String> {
             "Timestamp" => "TIMESTAMP",
             "Interval" => "INTERVAL",
             "Numeric(1)" => "a number",
-            // Types that nobody writes down in SQL.
+            // These types have no SQL syntax.
             "UInt64" | "Duration" => continue,
             _ => return None,
         };

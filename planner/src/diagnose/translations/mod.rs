@@ -2,7 +2,7 @@
 
 mod computed;
 
-use rainstorm_engine::wording::sentence::Ours::{self, Made, Words};
+use rainstorm_engine::wording::sentence::Rewrite::{self, Made, Words};
 use rainstorm_engine::wording::sentence::{filled, holes};
 
 use self::Place::{Clause, Expression};
@@ -18,15 +18,15 @@ pub(super) struct Translation {
     /// DataFusion's words, with holes.
     pub(super) theirs: &'static str,
     code: SqlErrorCode,
-    ours: Ours<Diagnosis>,
+    ours: Rewrite<Diagnosis>,
     help: &'static str,
     place: Place,
 }
 
-/// Where stands what a message is about.
+/// How to find the position of an error.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Place {
-    /// Where DataFusion says, else at the expression that is wrong by itself.
+    /// The position that DataFusion reports, or else that of the expression that fails by itself.
     Expression,
     /// At the clause or construct that our words name: DataFusion says the whole query.
     Clause,
@@ -379,7 +379,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     ),
 ];
 
-/// Says in SQL's words what is known, with its place in the table.
+/// Translates a message, if it matches an entry of the table.
 pub(super) fn known(message: &str) -> Option<Diagnosis> {
     TRANSLATIONS.iter().enumerate().find_map(|(index, sentence)| {
         let holes = holes(sentence.theirs, message)?;

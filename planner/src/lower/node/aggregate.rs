@@ -80,7 +80,7 @@ impl Lowering<'_> {
         lowered
     }
 
-    /// Refuses rows taken back, or out of order, where they cannot be.
+    /// Rejects aggregates that cannot handle retractions or unordered input.
     fn check_calls(&self, aggregate: &Aggregate, input: &Properties) -> Result<()> {
         const BY_ARRAY: &str = "use an element of ARRAY_AGG(… ORDER BY …)";
         for expr in &aggregate.aggr_expr {
@@ -97,7 +97,8 @@ impl Lowering<'_> {
                     "an updating input has no order: add ORDER BY after the argument"
                 }
                 "nth_value" => BY_ARRAY,
-                // Batch computes once what may be computed anew at each flush here.
+                // The batch engine computes these once; streaming would recompute them at each
+                // flush.
                 _ if self.share == Coverage::Preferred => "",
                 _ => continue,
             };

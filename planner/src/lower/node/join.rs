@@ -133,7 +133,8 @@ impl Lowering<'_> {
         exprs.iter().map(key).collect()
     }
 
-    /// Makes a join's condition one over the left nodes' columns and then the right ones'.
+    /// Converts a join's predicates to an expression over the left and then the right physical
+    /// columns.
     fn condition(
         &self,
         join: &Join,
@@ -245,8 +246,8 @@ impl Lowering<'_> {
         )
     }
 
-    /// Warns of rows that are kept for ever. Those that are never taken back are not once the other side
-    /// has ended.
+    /// Warns if the join keeps rows indefinitely. An append-only side is not kept once the other
+    /// side has ended.
     fn warn_of_state(
         &mut self,
         spec: &ChangelogJoinSpec,

@@ -43,8 +43,8 @@ impl Lowering<'_> {
         Ok((output, arrival))
     }
 
-    /// Lowers the input of expressions. Where it takes rows back, their volatile parts become further columns of it.
-    /// Returns with it a plan of these columns.
+    /// Lowers the input of some expressions. If it is updating, their volatile calls are
+    /// materialized as extra columns. Also returns an empty plan with the resulting schema.
     pub(in crate::lower) fn input_of(
         &mut self,
         exprs: &mut [Expr],

@@ -140,15 +140,15 @@ fn later_steps(
     steps(&filters, outputs, schema)
 }
 
-/// Returns what is left to do to rows: a filter, a projection. What several expressions compute
-/// alike gets a projection of its own before that.
+/// Returns the filter and projection that follow a source. Common subexpressions are computed in a
+/// projection before them.
 fn steps(
     filters: &[Expr],
     outputs: Vec<(Expr, String)>,
     schema: &SchemaRef,
 ) -> Result<Vec<(OperatorSpec, SchemaRef)>> {
     let mut steps = Steps { steps: Vec::new(), schema: Arc::clone(schema) };
-    // One expression, so that what stands behind an AND counts as guarded by what is before it.
+    // Use one conjunction, so that earlier predicates guard later ones.
     let declared = DFSchema::try_from(Arc::clone(schema))?;
     let (may_fail, first): (Vec<Expr>, Vec<Expr>) =
         filters.iter().cloned().partition(|filter| can_fail(filter, &declared));
@@ -188,8 +188,8 @@ impl Steps {
         Ok(read)
     }
 
-    /// Adds columns for what expressions, and `later` ones, compute alike. What these parts compute
-    /// alike themselves comes before, under other names than the `reserved` ones.
+    /// Adds columns for the common subexpressions of `exprs` and `later`. Their own common
+    /// subexpressions come first, and avoid the `reserved` names.
     fn widen(&mut self, exprs: &mut [Expr], later: &mut [Expr], reserved: &[String]) -> Result<()> {
         let parts = subexpression::extract(exprs, later, |part, before| {
             Ok(free_name(part_name(part, &self.read()?)?, |name| {
@@ -225,7 +225,7 @@ impl Steps {
     }
 }
 
-/// Names columns for people: a field by its own name, with a number where that is taken.
+/// Gives columns readable names. A nested field gets its own name, with a number if that is taken.
 fn outputs(columns: &[Expr]) -> Vec<(Expr, String)> {
     let mut outputs: Vec<(Expr, String)> = Vec::with_capacity(columns.len());
     for column in columns {

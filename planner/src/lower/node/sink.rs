@@ -275,7 +275,7 @@ pub(crate) fn results_of(plan: &LogicalPlan) -> Result<Results> {
     Ok(if picks { Results::Final } else { Results::Changes })
 }
 
-/// Returns the columns by which changes find their rows. Rows that are never taken back need none.
+/// Returns the key that identifies the row of a change. Append-only output needs none.
 fn upsert_key(properties: &Properties) -> Option<Vec<usize>> {
     let retracts = properties.changes == ChangelogMode::Retract;
     properties.upsert_keys.first().filter(|_| retracts).cloned()

@@ -94,7 +94,7 @@ impl Lowering<'_> {
         self.single(rows, OperatorSpec::Sort(spec))
     }
 
-    /// Tells whether rows end and none is taken back.
+    /// Tells whether an input is bounded and append-only.
     fn ends(input: &Derived<'_>) -> bool {
         let known = &input.properties;
         known.bounded && known.changes == ChangelogMode::AppendOnly

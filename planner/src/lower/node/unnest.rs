@@ -26,7 +26,7 @@ impl Lowering<'_> {
             return self.unsupported("UNNEST of UNNEST", "write each UNNEST as a separate join");
         }
         let mut input = self.lower(below)?.assign_windows(&mut self.flow)?;
-        // An array that is selected beside its elements needs a column of its own.
+        // An array that is selected together with its elements needs a separate column.
         input.nodes = self.laid_out(&input, unnest.input.schema())?;
         let arrays: Vec<usize> = unnest.list_type_columns.iter().map(|(array, _)| *array).collect();
         let mut fields = input.schema(&self.flow)?.fields().to_vec();

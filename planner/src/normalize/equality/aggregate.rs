@@ -19,7 +19,7 @@ use crate::stream::unaliased;
 /// Aggregates that sort their first argument.
 const SORTING: [&str; 2] = ["median", "percentile_cont"];
 
-/// What became of a call.
+/// The effect of the rewrite on a call.
 #[derive(Clone, Copy, PartialEq)]
 enum Call {
     Same,

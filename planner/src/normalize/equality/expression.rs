@@ -93,7 +93,7 @@ impl Equality {
             return Ok(Transformed::no(LogicalPlan::Filter(filter)));
         }
         if is_correlated(&filter.input)? {
-            // The condition below needs its columns to come up here as they are.
+            // The correlated predicate below needs its columns to pass through unchanged.
             let wrapped = filter.predicate.clone().rewrite_up(|part| match &part {
                 Expr::Column(column) if keys.contains(column) => {
                     Ok(Transformed::yes(call(&self.nans, part)))
@@ -189,7 +189,7 @@ impl Equality {
         }
         let has_intervals = function.args.iter().any(|argument| is_interval(argument, schema));
         if !has_intervals {
-            // Of numbers that are equal GREATEST and LEAST may take either.
+            // GREATEST and LEAST may return either of two equal numbers.
             let compares = name == "nullif" || !is_choice;
             let canonicalize = if compares { Self::as_compared } else { Self::as_picked };
             let mut changed = false;
@@ -257,8 +257,7 @@ fn unit_of(exprs: &[&mut Expr], schema: &DFSchema) -> Option<TimeUnit> {
     })
 }
 
-/// Returns what an expression is as a duration, where it was one or is written down: durations are
-/// compared as integers.
+/// Converts a literal, or a cast of a duration, to a duration. Durations compare as integers.
 fn duration(expr: &Expr, unit: TimeUnit, schema: &DFSchema) -> Option<Expr> {
     match expr {
         Expr::Cast(Cast { expr, .. }) => {

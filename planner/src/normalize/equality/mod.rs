@@ -116,7 +116,8 @@ impl Equality {
         Ok(self.canonicalize(key, equivalence(key, schema)?))
     }
 
-    /// Does the same to one side of a comparison, which takes care of zeros that stand alone.
+    /// Canonicalizes an operand of a comparison operator, which already treats scalar zeros as
+    /// equal.
     fn as_operand(&self, key: &mut Expr, schema: &DFSchema) -> Result<bool> {
         match equivalence(key, schema)? {
             Some(Equivalence::Floats) => self.as_picked(key, schema),

@@ -27,7 +27,7 @@ pub(in crate::resolve) fn of_call(function: &mut Function) -> Result<(), SqlErro
     }
 }
 
-/// Does so with the frame of a clause WINDOW.
+/// Like [`of_call`], for a window in a WINDOW clause.
 ///
 /// # Errors
 /// As of a call.
@@ -56,7 +56,7 @@ fn written(frame: &WindowFrame) -> String {
     format!("{} BETWEEN {} AND {end}", frame.units, frame.start_bound)
 }
 
-/// Where a frame starts or ends.
+/// The start or end of a frame.
 enum Bound {
     /// So far before the row; without a distance at the first row.
     Preceding(Option<Distance>),
@@ -91,7 +91,7 @@ impl Bound {
 }
 
 impl Distance {
-    /// Tells whether this distance is the shorter one, where both are alike.
+    /// Tells whether this offset is smaller than another of the same kind.
     fn is_below(&self, other: &Distance) -> bool {
         match (self, other) {
             (Self::Number(whole, rest), Self::Number(other_whole, other_rest)) => {

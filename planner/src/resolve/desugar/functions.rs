@@ -61,7 +61,7 @@ fn upper_name(function: &Function) -> Option<(String, Span)> {
     }
 }
 
-/// Makes the unit of TIMESTAMPDIFF and TIMESTAMPADD a text, so that it is not taken for a column.
+/// Quotes the unit of TIMESTAMPDIFF and TIMESTAMPADD, so that it is not resolved as a column.
 pub(in crate::resolve) fn quote_unit(function: &mut Function) {
     let name = upper_name(function).map(|(name, _)| name);
     if !matches!(name.as_deref(), Some("TIMESTAMPDIFF" | "TIMESTAMPADD")) {
@@ -75,7 +75,7 @@ pub(in crate::resolve) fn quote_unit(function: &mut Function) {
     }
 }
 
-/// Returns what a call stands for, where it stands for something else.
+/// Rewrites a call of one of the [`REWRITTEN_FUNCTIONS`].
 pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Expr, SqlError>> {
     let (name, span) = upper_name(function)?;
     let (_, count) = REWRITTEN_FUNCTIONS.iter().find(|(known, _)| *known == name)?;
@@ -111,7 +111,7 @@ pub(in crate::resolve) fn rewrite_call(function: &Function) -> Option<Result<Exp
     Some(Ok(expr))
 }
 
-/// Returns what `FLOOR(time TO unit)` or `CEIL(time TO unit)` stands for.
+/// Rewrites `FLOOR(time TO unit)` and `CEIL(time TO unit)`.
 pub(in crate::resolve) fn rewrite_rounding(expr: &Expr) -> Option<Expr> {
     let (Expr::Floor { expr: time, field: CeilFloorKind::DateTimeField(field) }
     | Expr::Ceil { expr: time, field: CeilFloorKind::DateTimeField(field) }) = expr
@@ -133,8 +133,8 @@ pub(in crate::resolve) fn rewrite_rounding(expr: &Expr) -> Option<Expr> {
     Some(conditional(is_whole, (**time).clone(), next))
 }
 
-/// Returns what a comparison with ANY or ALL elements of an array stands for, and IN for what is equal to
-/// any row of a query. Other comparisons with those stay what they are.
+/// Rewrites ANY and ALL over an array to a function, and `= ANY` and `<> ALL` over a subquery to IN
+/// and NOT IN. Other comparisons with subqueries are unchanged.
 pub(in crate::resolve) fn rewrite_quantified(expr: &Expr) -> Option<Expr> {
     let (value, op, array, all) = match expr {
         Expr::AnyOp { left, compare_op, right, .. } => (left, compare_op, right, false),
@@ -159,7 +159,7 @@ pub(in crate::resolve) fn rewrite_quantified(expr: &Expr) -> Option<Expr> {
         BinaryOperator::GtEq => Operator::GtEq,
         _ => return None,
     };
-    // All elements fulfil a comparison where none fulfils its opposite.
+    // All elements satisfy a comparison if none satisfies its negation.
     let op = if all { op.negate()? } else { op };
     let arguments = vec![(**value).clone(), (**array).clone()];
     let any = call(any_function(op)?, arguments, value.span());

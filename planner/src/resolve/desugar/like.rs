@@ -42,7 +42,7 @@ pub(in crate::resolve) fn rewrite_escape(expr: &mut Expr) -> Result<(), SqlError
     Ok(())
 }
 
-/// Returns a pattern that is written down.
+/// Returns the pattern if it is a literal.
 fn written(pattern: &mut Expr) -> Option<&mut String> {
     match pattern {
         Expr::Nested(inner) => written(inner),

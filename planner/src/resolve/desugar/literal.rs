@@ -10,7 +10,7 @@ use super::functions::interval;
 use crate::parse::{call, named_type};
 use crate::types::{character_limit, coarser_unit};
 
-/// Returns what a literal or cast stands for, where it stands for something else.
+/// Rewrites a literal or cast, if it needs a different type than DataFusion would give it.
 pub(in crate::resolve) fn rewrite_literal(expr: &Expr) -> Option<Expr> {
     match expr {
         Expr::Value(value) => match &value.value {
@@ -42,7 +42,7 @@ fn is_beyond_bigint(digits: &str) -> bool {
     digits.parse::<i64>().is_err() && digits.parse::<u64>().is_ok()
 }
 
-/// Returns the least BIGINT, whose digits alone are none.
+/// Rewrites the minimum BIGINT, whose digits without the sign exceed BIGINT.
 fn least_bigint(digits: &Expr) -> Option<Expr> {
     let Expr::Cast { expr, .. } = digits else { return None };
     let Expr::Value(value) = expr.as_ref() else { return None };
@@ -70,7 +70,7 @@ fn with_digits(literal: &TypedString) -> Option<TypedString> {
     Some(TypedString { data_type: named_type(&DataType::Timestamp(unit, None)), ..literal.clone() })
 }
 
-/// Cuts a text to the length of VARCHAR(n); CHAR(n) also fills it up.
+/// Truncates a string to the length of `VARCHAR(n)`. `CHAR(n)` also pads it.
 fn limited(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
     let (function, length) = character_limit(&data_type.to_string())?;
     let string = named_type(&DataType::Utf8View);

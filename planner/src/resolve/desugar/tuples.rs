@@ -17,7 +17,8 @@ use crate::parse::snippet;
 use crate::resolve::expression::plain_arguments;
 use crate::visit::visit;
 
-/// Returns what IN stands for: rows are equal where all values are, and unequal where any are.
+/// Rewrites a multi-column IN. Rows are equal if all their values are equal, and unequal if any
+/// differ.
 pub(in crate::resolve) fn is_in(
     values: &[Expr],
     rows: &Query,
@@ -92,7 +93,7 @@ fn compared(left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<Expr> {
     }))
 }
 
-/// Connects conditions as a tree that is no deeper than need be.
+/// Combines predicates in a balanced tree.
 fn connected(op: &BinaryOperator, mut all: Vec<Expr>) -> Option<Expr> {
     if all.len() < 2 {
         return all.pop();

@@ -67,8 +67,8 @@ impl Windows {
     }
 }
 
-/// Adds what a window takes over from another: as in the standard its partitions, and its order
-/// and frame where it has none of its own.
+/// Adds the inherited parts to a window, as the SQL standard defines: the partitioning, and the
+/// order if the window has none.
 fn merge(name: &Ident, base: &WindowSpec, spec: &mut WindowSpec) -> Result<(), SqlError> {
     let refuse = |what: &str| {
         let message = format!("window '{}' {what}", name.value);

@@ -6,7 +6,7 @@ use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
-use rainstorm_engine::function::{TO_COARSER, gets_coarser};
+use rainstorm_engine::function::{TO_COARSER, loses_time_precision};
 
 /// Tells whether evaluating an expression can fail on some row.
 pub(crate) fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
@@ -52,7 +52,7 @@ fn call_can_fail(call: &ScalarFunction, schema: &DFSchema) -> bool {
         let types = call.args.iter().map(|arg| arg.get_type(schema)).collect::<Result<Vec<_>>>();
         return !types.is_ok_and(|types| {
             matches!(types.as_slice(), [from, to] if is_time(from) && always_casts(from, to)
-                || gets_coarser(from, to))
+                || loses_time_precision(from, to))
         });
     }
     let is_total = TOTAL.contains(&name)
@@ -120,8 +120,8 @@ const TOTAL: &[&str] = &[
     "uuid",
 ];
 
-/// Functions of a text or a time that fail only on what is beside it, such as a pattern: where
-/// that is written down they fail on every row or on none.
+/// Functions of a string or a time that fail only because of their other arguments, such as a
+/// pattern. If those are literals, the call fails on every row or on none.
 const TOTAL_OF_TEXTS: &[&str] = &[
     "date_format",
     "left",
@@ -140,7 +140,7 @@ const TOTAL_OF_TEXTS: &[&str] = &[
     "translate",
 ];
 
-/// Tells whether whole numbers and decimals can be divided by something, whatever they are.
+/// Tells whether division by an expression succeeds for every integer and decimal.
 fn divides_always(divisor: &Expr) -> bool {
     let Expr::Literal(value, _) = divisor else { return false };
     let number = value.cast_to(&DataType::Float64);
@@ -163,7 +163,7 @@ fn always_casts(from: &DataType, to: &DataType) -> bool {
         return true;
     }
     if to.is_string() {
-        // Bytes may be no text.
+        // Bytes may be invalid UTF-8.
         return !from.is_binary();
     }
     if from.is_integer() && to.is_integer() {

@@ -124,7 +124,7 @@ impl Walk<'_> {
             }
             Expr::WindowFunction(mut call) if call.params.filter.is_some() => {
                 let params = &mut call.params;
-                // What it is ordered by is of all rows.
+                // The window's sort keys are evaluated for all rows.
                 self.filtered(&mut params.filter, &mut params.args, &mut Vec::new())?;
                 Ok((Expr::WindowFunction(call), true))
             }
@@ -160,8 +160,8 @@ impl Walk<'_> {
     /// Puts the parts of ANDs or of ORs together again, those guarded that can fail.
     fn chain(&self, op: Operator, mut parts: Vec<Tried>, asked: Demand) -> Tried {
         if op == Operator::And && asked == Demand::Truth {
-            // Conditions may come in any order, and are not in that in which they were written
-            // where one query stands in another. Those that cannot fail guard the others.
+            // Predicates may be reordered, and those of nested queries already have been. The ones
+            // that cannot fail go first, to guard the others.
             parts.sort_by_key(|(_, fails)| *fails);
         }
         // Parts that cannot fail stay together.
@@ -178,7 +178,7 @@ impl Walk<'_> {
         {
             return (flat, true);
         }
-        // What is asked for its truth alone is never written twice, and need not become deep.
+        // Operands of a predicate are never duplicated, so their tree can be balanced.
         while asked == Demand::Truth && groups.len() > DEEP_CHAIN {
             let mut rest = groups.into_iter();
             groups = Vec::new();
@@ -221,8 +221,8 @@ impl Walk<'_> {
     }
 }
 
-/// Writes a long chain as a CASE whose arms look for the part that decides, one after the other.
-/// Where there is none, all parts can be evaluated again.
+/// Rewrites a long chain to a CASE whose branches test each operand in turn for the deciding value.
+/// If none decides, the whole chain can safely be evaluated again.
 fn flat(op: Operator, parts: &[Tried]) -> Option<Expr> {
     let is_written_twice = |(part, _): &Tried| !part.is_volatile();
     let count: usize = parts.iter().map(|(part, _)| nodes(part)).sum();

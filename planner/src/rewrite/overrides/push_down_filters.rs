@@ -51,7 +51,7 @@ impl OptimizerRule for PushDownFilters {
     }
 }
 
-/// Takes those conditions off a filter that would grow too much on their way down.
+/// Removes the predicates that would grow too large if they were pushed through a projection.
 fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
     let LogicalPlan::Filter(filter) = &plan else { return (plan, Vec::new()) };
     if !matches!(*filter.input, LogicalPlan::Projection(_)) {
@@ -75,7 +75,7 @@ fn without_costly_conditions(plan: LogicalPlan) -> (LogicalPlan, Vec<Expr>) {
     (rest, costly.into_iter().cloned().collect())
 }
 
-/// Makes one filter of those right above each other. The rule would, and go on with it unseen.
+/// Merges adjacent filters. The rule would otherwise merge them and push the result unchecked.
 fn merged(plan: LogicalPlan) -> LogicalPlan {
     let LogicalPlan::Filter(mut filter) = plan else { return plan };
     while let LogicalPlan::Filter(below) = filter.input.as_ref() {
@@ -113,12 +113,12 @@ fn one_zero(literal: Expr) -> Expr {
     }
 }
 
-/// Conditions that are met by chance, which stay where they are.
+/// Non-deterministic predicates, which are not pushed down.
 #[derive(Debug, Default)]
 struct Nondeterministic {
-    /// Of a filter.
+    /// The predicates of a filter.
     above: Vec<Expr>,
-    /// Of the join that it filters, or that the plan is.
+    /// The predicates of a join: the node itself, or the filter's input.
     on: Vec<Expr>,
 }
 
@@ -164,7 +164,7 @@ impl Nondeterministic {
     }
 }
 
-/// Tells whether a condition is met by chance, or by the time alone.
+/// Tells whether a predicate is random, or depends only on the current time.
 fn is_nondeterministic(condition: &Expr) -> bool {
     condition.is_volatile()
         && (condition.column_refs().is_empty() || !nondeterministic_calls(condition).is_empty())
@@ -174,7 +174,7 @@ fn has_nondeterministic(predicate: &Expr) -> bool {
     split_conjunction(predicate).into_iter().any(is_nondeterministic)
 }
 
-/// Parts conditions that are met by chance from the others.
+/// Splits a conjunction into its non-deterministic and its other predicates.
 fn parted(predicate: Option<Expr>) -> (Vec<Expr>, Vec<Expr>) {
     predicate
         .map_or_else(Vec::new, split_conjunction_owned)
@@ -182,7 +182,7 @@ fn parted(predicate: Option<Expr>) -> (Vec<Expr>, Vec<Expr>) {
         .partition(is_nondeterministic)
 }
 
-/// Gives a join, of which rows may be filtered, a further condition.
+/// Adds a predicate to a join, which may be below filters.
 fn with_condition(plan: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
     match plan {
         LogicalPlan::Join(mut join) => {

@@ -23,7 +23,7 @@ use crate::error::{fail, nondeterministic_twice};
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::visit::Rewrite;
 
-/// What stands for a list, before its number.
+/// The name of the placeholder for a hidden list. A number follows it.
 const HIDDEN: &str = "in_list";
 
 /// DataFusion's `SimplifyExpressions`, with IN lists hidden from it.
@@ -65,7 +65,8 @@ impl Simplify {
         }
         let schema = Arc::new(merge_schema(&plan.inputs()));
         let simplified = self.0.rewrite(plan, config)?;
-        // What they are made of; a short one by itself would become what is joined with others.
+        // Simplify only the operands. A short list would become ORs, which could then be merged
+        // with others.
         let context = SimplifyContext::builder()
             .with_schema(schema)
             .with_config_options(config.options())
@@ -116,7 +117,7 @@ fn hide(plan: LogicalPlan, hidden: &mut Vec<Expr>) -> Result<LogicalPlan> {
     Ok(plan.data)
 }
 
-/// Returns what stands for a list, the same for the same list.
+/// Returns the placeholder for a list. Equal lists share one.
 fn stand_in(list: Expr, hidden: &mut Vec<Expr>) -> Expr {
     let known = hidden.iter().position(|known| *known == list);
     let number = known.unwrap_or_else(|| {
