@@ -57,5 +57,3 @@ pub use blocking::spawn_blocking;
 pub use error::{Error, ErrorKind, Result};
 pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
 pub use opaque::Opaque;
-
-use batch::{self as row_kind, map_entries};

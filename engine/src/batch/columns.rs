@@ -37,7 +37,7 @@ pub(crate) fn milliseconds(column: &ArrayRef) -> Result<TimestampMillisecondArra
 
 /// Casts a column to the type of `field`. Usually it already has that type, but nested types can
 /// differ in their field names.
-pub(crate) fn conform(column: ArrayRef, field: &Field) -> Result<ArrayRef> {
+pub(crate) fn cast_to_field(column: ArrayRef, field: &Field) -> Result<ArrayRef> {
     if column.data_type() == field.data_type() {
         return Ok(column);
     }

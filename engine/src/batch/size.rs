@@ -17,13 +17,13 @@ use arrow::datatypes::{ByteViewType, DataType};
 /// Tracks the memory retained by a set of batches. Each allocation counts once and in full, however
 /// many batches share it, as those of one Parquet row group share its dictionaries.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub(crate) struct BufferTracker {
     /// The number of uses of each allocation, by address.
     uses: HashMap<usize, usize>,
     bytes: usize,
 }
 
-impl Ledger {
+impl BufferTracker {
     pub(crate) fn add(&mut self, rows: &RecordBatch) {
         each_buffer(rows.columns(), &mut |buffer, _| {
             let uses = self.uses.entry(address(buffer)).or_default();
@@ -51,9 +51,9 @@ impl Ledger {
 /// Returns the bytes that a batch retains. Each allocation that it uses counts once and in full.
 #[must_use]
 pub fn held_bytes(rows: &RecordBatch) -> usize {
-    let mut ledger = Ledger::default();
-    ledger.add(rows);
-    ledger.bytes
+    let mut buffers = BufferTracker::default();
+    buffers.add(rows);
+    buffers.bytes
 }
 
 /// Returns the size of a batch's own rows, ignoring the rest of any buffers that they slice. This
@@ -88,12 +88,12 @@ pub(crate) const fn allocated_bytes(bytes: usize) -> usize {
 }
 
 /// Limits the spare capacity of a vector, which counts against the memory budget.
-pub(crate) trait Room {
+pub(crate) trait ReserveCompact {
     /// Reserves capacity for `len` elements. A large vector grows by a quarter instead of doubling.
     fn make_room(&mut self, len: usize);
 }
 
-impl<T> Room for Vec<T> {
+impl<T> ReserveCompact for Vec<T> {
     #[inline]
     fn make_room(&mut self, len: usize) {
         const LARGE_BYTES: usize = 1 << 20;
@@ -206,15 +206,15 @@ mod tests {
     fn a_buffer_counts_once_until_the_last_batch_is_gone_that_shares_it() {
         let all = rows([numbers(10_000)]);
         let parts = [all.slice(0, 10), all.slice(10, 10)];
-        let mut ledger = Ledger::default();
+        let mut buffers = BufferTracker::default();
         for part in &parts {
-            ledger.add(part);
+            buffers.add(part);
         }
         for part in &parts {
-            assert_eq!(ledger.bytes(), held_bytes(&all));
-            ledger.remove(part);
+            assert_eq!(buffers.bytes(), held_bytes(&all));
+            buffers.remove(part);
         }
-        assert_eq!(ledger.bytes(), 0);
+        assert_eq!(buffers.bytes(), 0);
     }
 
     #[test]

@@ -6,8 +6,8 @@
 
 mod cancel;
 mod counting_join;
+mod error_context;
 mod memory;
-mod named;
 mod order;
 mod over;
 mod queue;
@@ -50,9 +50,8 @@ pub use self::source::source_of;
 pub use self::table::BatchTable;
 use self::threads::QueryThreads;
 use crate::Error;
-pub(crate) use crate::cancellation::check_cancelled;
 use crate::connector::ConnectorContext;
-use crate::function::{at, is_current_time};
+use crate::function::{is_current_time, with_current_time};
 use crate::graph::{BatchQuery, SourceSpec};
 use crate::memory::MemoryBudget;
 
@@ -163,7 +162,7 @@ pub async fn analyze(
 }
 
 fn describe(node: &Arc<dyn ExecutionPlan>, depth: usize, lines: &mut Vec<String>) {
-    let node = named::unwrapped(node);
+    let node = error_context::unwrapped(node);
     let name = node.name().trim_end_matches("Exec").replace("StreamingTable", "Source");
     let measures = node.metrics().and_then(|it| it.output_rows().zip(it.elapsed_compute()));
     let note = measures.map(|(rows, ns)| format!(" -- {rows} rows out, {:.1} ms", ns as f64 / 1e6));
@@ -181,7 +180,7 @@ async fn start(
     cancelled: CancellationToken,
 ) -> Result<(Arc<dyn ExecutionPlan>, SendableRecordBatchStream)> {
     let in_order = shows_order(&query.plan, true);
-    let plan = at(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
+    let plan = with_current_time(connectors.clock.now_ms(), || at_one_time((*query.plan).clone()))?;
     let plan = with_tables(over::prepared(plan)?, in_order, &connectors, &skipped_rows)?;
     let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
     let pool = Arc::new(BudgetPool::new(memory));
@@ -210,7 +209,7 @@ async fn start(
     // This also records the query's start time.
     let state = SessionContext::new_with_state(state).state();
     let plan = physical_plan(&plan, &state).await?;
-    let plan = named::named(window_memory::counted(plan)?, &cancelled)?;
+    let plan = error_context::instrument(window_memory::counted(plan)?, &cancelled)?;
     let rows = execute_stream(Arc::clone(&plan), state.task_ctx())?;
     let schema = rows.schema();
     let rows = AssertUnwindSafe(rows).catch_unwind().map(|rows| {

@@ -3,7 +3,7 @@
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
-use crate::graph::goes_by_order;
+use crate::graph::is_order_sensitive;
 
 /// Returns whether the row order of any table is observable by the client, a `LIMIT`, a window
 /// function or an aggregate function. `shown` says whether that of `plan`'s output is.
@@ -24,7 +24,7 @@ fn is_by_order(expr: &Expr) -> bool {
     expr.exists(|part| {
         Ok(match part {
             Expr::AggregateFunction(call) => {
-                goes_by_order(&call.func, !call.params.order_by.is_empty())
+                is_order_sensitive(&call.func, !call.params.order_by.is_empty())
             }
             _ => false,
         })

@@ -12,10 +12,10 @@ use datafusion::logical_expr::{
     Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, Window, WindowFrame, ident, lit,
 };
 
-use crate::function::Reframed;
+use crate::function::FramedCall;
 
 /// Turns computed partition and sort keys into columns, and makes calls compute their own frames
-/// [if necessary](Reframed).
+/// [if necessary](FramedCall).
 ///
 /// DataFusion does not recognise that rows sorted by `ABS(CASE …)` are sorted, because it does not
 /// know the range of the argument, and it would reject its own plan.
@@ -72,7 +72,7 @@ fn key_name(place: usize, schema: &DFSchema) -> String {
 fn of_call(expr: Expr, input: &DFSchema) -> Result<Expr> {
     let Expr::WindowFunction(call) = &expr else { return Ok(expr) };
     let options = |it: &SortExpr| SortOptions::new(!it.asc, it.nulls_first);
-    let reframed = Reframed {
+    let reframed = FramedCall {
         function: call.fun.clone(),
         distinct: call.params.distinct,
         frame: call.params.window_frame.clone(),

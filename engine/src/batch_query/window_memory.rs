@@ -47,8 +47,8 @@ pub(super) fn counted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionP
         };
         let input = Arc::clone(node.children()[0]);
         let partitions = input.output_partitioning().partition_count();
-        let books = (0..partitions).map(|_| Mutex::new(Books::default())).collect();
-        let shared = Arc::new(Shared { results, keeps_all, books });
+        let accounts = (0..partitions).map(|_| Mutex::new(Accounts::default())).collect();
+        let shared = Arc::new(Shared { results, keeps_all, accounts });
         let below = Arc::new(Counting { input, shared: Arc::clone(&shared), side: Side::Below });
         let input = node.replace_children(vec![below], RECOMPUTE)?;
         Ok(Transformed::yes(Arc::new(Counting { input, shared, side: Side::Above }) as _))
@@ -64,29 +64,30 @@ struct Shared {
     /// Whether all rows are held until the last has come out.
     keeps_all: bool,
     /// By partition.
-    books: Vec<Mutex<Books>>,
+    accounts: Vec<Mutex<Accounts>>,
 }
 
 /// The rows inside a window operator, as estimated from outside.
 #[derive(Debug, Default)]
-struct Books {
+struct Accounts {
     rows: usize,
     bytes: usize,
     reservation: Option<MemoryReservation>,
 }
 
 impl Shared {
-    fn books(&self, partition: usize) -> MutexGuard<'_, Books> {
+    fn accounts(&self, partition: usize) -> MutexGuard<'_, Accounts> {
         // A poisoned lock still has consistent data.
-        self.books[partition].lock().unwrap_or_else(PoisonError::into_inner)
+        self.accounts[partition].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn take_in(&self, partition: usize, batch: &RecordBatch) -> Result<()> {
-        let mut books = self.books(partition);
-        books.rows += batch.num_rows();
-        books.bytes += COPIES * row_bytes(batch) + batch.num_rows() * self.results * RESULT_BYTES;
-        match &books.reservation {
-            Some(reservation) => reservation.try_resize(books.bytes),
+        let mut accounts = self.accounts(partition);
+        accounts.rows += batch.num_rows();
+        accounts.bytes +=
+            COPIES * row_bytes(batch) + batch.num_rows() * self.results * RESULT_BYTES;
+        match &accounts.reservation {
+            Some(reservation) => reservation.try_resize(accounts.bytes),
             None => Ok(()),
         }
     }
@@ -95,14 +96,14 @@ impl Shared {
         if self.keeps_all {
             return;
         }
-        let mut books = self.books(partition);
-        let left = books.rows.saturating_sub(rows);
+        let mut accounts = self.accounts(partition);
+        let left = accounts.rows.saturating_sub(rows);
         // An estimate that assumes rows of equal size.
-        books.bytes = (books.bytes / books.rows.max(1)) * left;
-        books.rows = left;
-        if let Some(reservation) = &books.reservation {
+        accounts.bytes = (accounts.bytes / accounts.rows.max(1)) * left;
+        accounts.rows = left;
+        if let Some(reservation) = &accounts.reservation {
             // The reservation only shrinks here.
-            reservation.resize(books.bytes);
+            reservation.resize(accounts.bytes);
         }
     }
 }
@@ -176,8 +177,8 @@ impl ExecutionPlan for Counting {
         if self.side == Side::Above {
             let consumer = MemoryConsumer::new(format!("{CONSUMER}[{partition}]"));
             let reservation = consumer.register(context.memory_pool());
-            *self.shared.books(partition) =
-                Books { reservation: Some(reservation), ..Books::default() };
+            *self.shared.accounts(partition) =
+                Accounts { reservation: Some(reservation), ..Accounts::default() };
         }
         let input = self.input.execute(partition, context)?;
         let (shared, side) = (Arc::clone(&self.shared), self.side);
@@ -221,7 +222,7 @@ impl Drop for CountingStream {
         // The window operator drops its input as soon as that ends, but lives as long as the node
         // above.
         if self.side == Side::Above {
-            *self.shared.books(self.partition) = Books::default();
+            *self.shared.accounts(self.partition) = Accounts::default();
         }
     }
 }

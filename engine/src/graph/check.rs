@@ -2,7 +2,7 @@
 
 use arrow::datatypes::Schema;
 
-use super::{Edge, JobGraph, Needs, OperatorNode, Partitioning, SinkTarget, Stage};
+use super::{Edge, JobGraph, OperatorNode, Partitioning, RequiredDistribution, SinkTarget, Stage};
 use crate::{Error, Result};
 
 impl JobGraph {
@@ -69,7 +69,9 @@ fn check_stage(graph: &JobGraph, stage: &Stage) -> Result<()> {
         format!("stage {id} has a later operator with several inputs")
     })?;
     stage.chain.iter().try_for_each(check_operator)?;
-    let is_alone = |operator: &OperatorNode| operator.spec.facts().needs == Needs::Keys(Vec::new());
+    let is_alone = |operator: &OperatorNode| {
+        operator.spec.facts().needs == RequiredDistribution::Keys(Vec::new())
+    };
     ensure(!stage.chain.iter().any(is_alone) || stage.parallelism == 1, || {
         format!("stage {id} must have one subtask, but has {}", stage.parallelism)
     })?;

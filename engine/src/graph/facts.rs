@@ -11,9 +11,9 @@ pub struct Facts {
     /// The operator's name in EXPLAIN, metrics and logs.
     pub name: &'static str,
     /// How its input must be distributed among subtasks.
-    pub needs: Needs,
+    pub needs: RequiredDistribution,
     /// Which output columns are copies of columns of its first input.
-    pub origins: Origins,
+    pub origins: ColumnOrigins,
     /// EXPLAIN's description of its checkpointed state; `None` if it has none.
     pub state: Option<&'static str>,
     /// Whether its output depends on the order of its input; `None` if it preserves that order.
@@ -24,7 +24,7 @@ pub struct Facts {
 
 /// How an operator's input must be distributed among subtasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Needs {
+pub enum RequiredDistribution {
     /// Any distribution.
     Nothing,
     /// Hash-partitioned by these columns. If there are none, a single subtask gets all rows.
@@ -37,7 +37,7 @@ pub enum Needs {
 
 /// Maps the output columns of an operator to the columns of its first input.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Origins {
+pub enum ColumnOrigins {
     /// Every input column keeps its position and values, except these.
     InPlaceBut(Vec<usize>),
     /// For each leading output column, the input column that it copies, if any.
@@ -49,18 +49,19 @@ impl Facts {
     #[must_use]
     pub fn ports(&self) -> usize {
         match self.needs {
-            Needs::Nothing | Needs::Keys(_) => 1,
-            Needs::Partners(_) | Needs::WholeTable => 2,
+            RequiredDistribution::Nothing | RequiredDistribution::Keys(_) => 1,
+            RequiredDistribution::Partners(_) | RequiredDistribution::WholeTable => 2,
         }
     }
 
     pub(super) fn stateless(name: &'static str) -> Self {
-        let (needs, origins) = (Needs::Nothing, Origins::InPlaceBut(Vec::new()));
+        let (needs, origins) =
+            (RequiredDistribution::Nothing, ColumnOrigins::InPlaceBut(Vec::new()));
         Self { name, needs, origins, state: None, shows_order: None, follows_clock: false }
     }
 
     pub(super) fn keeping(name: &'static str, state: &'static str, keys: &[usize]) -> Self {
-        let needs = Needs::Keys(keys.to_vec());
+        let needs = RequiredDistribution::Keys(keys.to_vec());
         Self { needs, state: Some(state), shows_order: Some(false), ..Self::stateless(name) }
     }
 
@@ -71,12 +72,15 @@ impl Facts {
         on: &[(usize, usize)],
     ) -> Self {
         use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi};
-        let facts = Self { needs: Needs::Partners(on.to_vec()), ..Self::keeping(name, state, &[]) };
+        let facts = Self {
+            needs: RequiredDistribution::Partners(on.to_vec()),
+            ..Self::keeping(name, state, &[])
+        };
         let keeps_left = matches!(kind, Inner | Left | LeftSemi | LeftAnti | LeftMark);
-        if keeps_left { facts } else { facts.with(Origins::Moved(Vec::new())) }
+        if keeps_left { facts } else { facts.with(ColumnOrigins::Moved(Vec::new())) }
     }
 
-    pub(super) fn with(self, origins: Origins) -> Self {
+    pub(super) fn with(self, origins: ColumnOrigins) -> Self {
         Self { origins, ..self }
     }
 
@@ -85,7 +89,7 @@ impl Facts {
     }
 
     pub(super) fn aggregating(self, keys: &[usize], calls: &[AggregateCall]) -> Self {
-        let keys_first = Origins::Moved(keys.iter().copied().map(Some).collect());
+        let keys_first = ColumnOrigins::Moved(keys.iter().copied().map(Some).collect());
         self.by_order(calls.iter().any(is_by_order)).with(keys_first)
     }
 

@@ -29,7 +29,7 @@ use datafusion::physical_expr::PhysicalExpr;
 pub use self::aggregate_call::AggregateCall;
 pub use self::changelog::{ChangelogMode, Emit};
 pub use self::dataflow::{Node, NodeKind};
-pub use self::facts::{Facts, Needs, Origins};
+pub use self::facts::{ColumnOrigins, Facts, RequiredDistribution};
 pub use self::fields::Value;
 pub use self::identity::canonical::data_type as canonical_type;
 pub use self::identity::clauses::Clauses;
@@ -38,9 +38,10 @@ pub use self::identity::lineage::{Lineage, Term, lineages};
 pub use self::identity::{hash_of, structural_ids};
 pub use self::operator::*;
 pub use self::order::SortKey;
-pub(crate) use self::order::goes_by_order;
+pub(crate) use self::order::is_order_sensitive;
 pub use self::restart::RestartStrategy;
 pub use self::window::{Window, WindowSpec};
+pub use crate::compat::{Needs, Origins};
 use crate::{Opaque, OperatorId, StageId};
 
 /// The table option that selects the kinds of changes in a changelog file: `all` or `upsert`.

@@ -78,12 +78,12 @@ impl JobGraph {
 }
 
 pub(super) fn is_by_order(call: &AggregateCall) -> bool {
-    goes_by_order(&call.function, !call.order_by.is_empty())
+    is_order_sensitive(&call.function, !call.order_by.is_empty())
 }
 
 /// Returns whether the result of an aggregate function depends on arrival order. `is_ordered` means
 /// that the call has its own `ORDER BY`.
-pub(crate) fn goes_by_order(function: &AggregateUDF, is_ordered: bool) -> bool {
+pub(crate) fn is_order_sensitive(function: &AggregateUDF, is_ordered: bool) -> bool {
     !is_ordered
         && !function.order_sensitivity().is_insensitive()
         && !UNORDERED.contains(&function.name())

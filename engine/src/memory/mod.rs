@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use self::machine::default_process_limit;
 pub use self::process::ProcessBudget;
+#[expect(deprecated, reason = "keeps the former paths")]
+pub use crate::compat::{Hold, Holding};
 use crate::{Error, Result};
 
 /// The limit of a job without `state.memory-budget`: only the limit of the process applies.
@@ -19,11 +21,11 @@ pub struct MemoryBudget {
     limit_bytes: usize,
     /// The budget that this job shares with others.
     process: Option<Arc<ProcessBudget>>,
-    books: Mutex<Books>,
+    accounts: Mutex<Accounts>,
 }
 
 #[derive(Debug, Default)]
-struct Books {
+struct Accounts {
     held_bytes: usize,
     peak_bytes: usize,
     /// Bytes in use, by consumer name.
@@ -31,16 +33,16 @@ struct Books {
 }
 
 /// The name of a memory consumer, usually an operator, and the bytes that it uses.
-pub type Holding = (&'static str, usize);
+pub type MemoryUsage = (&'static str, usize);
 
 /// Bytes that count against a [`MemoryBudget`] until this value is dropped.
 #[derive(Debug)]
-pub struct Hold {
+pub struct Reservation {
     budget: Arc<MemoryBudget>,
-    holding: Holding,
+    holding: MemoryUsage,
 }
 
-impl Hold {
+impl Reservation {
     /// Increases the reservation by `bytes`.
     ///
     /// # Errors
@@ -60,14 +62,14 @@ impl Hold {
     }
 }
 
-impl Drop for Hold {
+impl Drop for Reservation {
     fn drop(&mut self) {
         drop(self.budget.record(&[self.holding], &[]));
     }
 }
 
-impl Books {
-    fn change(&mut self, before: &[Holding], now: &[Holding]) {
+impl Accounts {
+    fn change(&mut self, before: &[MemoryUsage], now: &[MemoryUsage]) {
         for (holder, bytes) in before {
             self.held_bytes = self.held_bytes.saturating_sub(*bytes);
             let held = self.by_holder.entry(holder).or_default();
@@ -85,7 +87,7 @@ impl MemoryBudget {
     /// Creates a budget of `limit_bytes` that is independent of all others.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes, process: None, books: Mutex::default() }
+        Self { limit_bytes, process: None, accounts: Mutex::default() }
     }
 
     /// Creates a budget of `limit_bytes` that also counts towards the limit of this process.
@@ -96,7 +98,7 @@ impl MemoryBudget {
 
     fn within(process: &Arc<ProcessBudget>, limit_bytes: usize) -> Self {
         process.add_job();
-        Self { limit_bytes, process: Some(Arc::clone(process)), books: Mutex::default() }
+        Self { limit_bytes, process: Some(Arc::clone(process)), accounts: Mutex::default() }
     }
 
     /// Returns the bytes that the job can use if it is alone in its process.
@@ -109,21 +111,21 @@ impl MemoryBudget {
     /// Returns the bytes currently in use.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
-        self.books().held_bytes
+        self.accounts().held_bytes
     }
 
     /// Returns the peak usage so far, in bytes.
     #[must_use]
     pub fn peak_bytes(&self) -> usize {
-        self.books().peak_bytes
+        self.accounts().peak_bytes
     }
 
     /// Reserves `bytes` for the consumer `holder`, in addition to its state.
     ///
     /// # Errors
     /// `Memory` if the budget is exceeded.
-    pub fn hold(self: &Arc<Self>, holder: &'static str, bytes: usize) -> Result<Hold> {
-        let hold = Hold { budget: Arc::clone(self), holding: (holder, bytes) };
+    pub fn hold(self: &Arc<Self>, holder: &'static str, bytes: usize) -> Result<Reservation> {
+        let hold = Reservation { budget: Arc::clone(self), holding: (holder, bytes) };
         self.change(&[], &[hold.holding])?;
         Ok(hold)
     }
@@ -141,23 +143,24 @@ impl MemoryBudget {
     /// # Errors
     /// `Memory` or `ProcessMemory` if the usage grew and exceeds the limit of the job or the
     /// process. The error names the job's largest consumer. The change is recorded even then.
-    pub fn change(&self, before: &[Holding], now: &[Holding]) -> Result<()> {
-        let sum = |holdings: &[Holding]| holdings.iter().map(|holding| holding.1).sum::<usize>();
-        let books = self.record(before, now);
-        let is_over = books.held_bytes > self.limit_bytes;
-        let full = self.process.as_ref().filter(|process| !process.admits(books.held_bytes));
+    pub fn change(&self, before: &[MemoryUsage], now: &[MemoryUsage]) -> Result<()> {
+        let sum =
+            |holdings: &[MemoryUsage]| holdings.iter().map(|holding| holding.1).sum::<usize>();
+        let accounts = self.record(before, now);
+        let is_over = accounts.held_bytes > self.limit_bytes;
+        let full = self.process.as_ref().filter(|process| !process.admits(accounts.held_bytes));
         if (!is_over && full.is_none()) || sum(now) <= sum(before) {
             return Ok(());
         }
-        let most = books.by_holder.iter().max_by_key(|(_, bytes)| **bytes);
+        let most = accounts.by_holder.iter().max_by_key(|(_, bytes)| **bytes);
         let (holder, held_bytes) = most.map_or(("none", 0), |(holder, bytes)| (*holder, *bytes));
-        let others = books.held_bytes - held_bytes;
+        let others = accounts.held_bytes - held_bytes;
         let operator = format!("{holder} (others {others} bytes)");
         Err(match full.filter(|_| !is_over) {
             Some(process) => Error::ProcessMemory {
                 operator,
                 held_bytes,
-                other_jobs_bytes: process.held_bytes().saturating_sub(books.held_bytes),
+                other_jobs_bytes: process.held_bytes().saturating_sub(accounts.held_bytes),
                 limit_bytes: process.limit_bytes(),
             },
             None => Error::Memory { operator, held_bytes, budget_bytes: self.limit_bytes },
@@ -165,19 +168,19 @@ impl MemoryBudget {
     }
 
     /// Counts a change for the job and for its process.
-    fn record(&self, before: &[Holding], now: &[Holding]) -> MutexGuard<'_, Books> {
-        let mut books = self.books();
-        let held_before = books.held_bytes;
-        books.change(before, now);
+    fn record(&self, before: &[MemoryUsage], now: &[MemoryUsage]) -> MutexGuard<'_, Accounts> {
+        let mut accounts = self.accounts();
+        let held_before = accounts.held_bytes;
+        accounts.change(before, now);
         if let Some(process) = &self.process {
-            process.resize(held_before, books.held_bytes);
+            process.resize(held_before, accounts.held_bytes);
         }
-        books
+        accounts
     }
 
-    fn books(&self) -> MutexGuard<'_, Books> {
+    fn accounts(&self) -> MutexGuard<'_, Accounts> {
         // Nothing panics while the lock is held, so a poisoned lock still has consistent data.
-        self.books.lock().unwrap_or_else(PoisonError::into_inner)
+        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,24 +7,27 @@ use super::OperatorContext;
 use crate::batch::columns::milliseconds;
 use crate::hash::hash_keys;
 use crate::state::Counts;
-use crate::state::table::watermarks::Passed;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::{Error, Result};
 
 /// Drops the rows whose time is NULL or at or below the watermark of their key group.
-pub(super) struct Lateness {
+pub(super) struct LateRowFilter {
     pub(super) keys: Vec<usize>,
     pub(super) time: usize,
     /// The latest time that is late.
-    pub(super) passed: Passed,
+    pub(super) watermarks: KeyGroupWatermarks,
     pub(super) counts: Counts,
 }
 
-impl Lateness {
+impl LateRowFilter {
     pub(super) fn new(keys: &[usize], time: usize, context: &OperatorContext) -> Self {
         Self {
             keys: keys.to_vec(),
             time,
-            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            watermarks: KeyGroupWatermarks::new(
+                context.key_groups.clone(),
+                context.key_group_count,
+            ),
             counts: Counts::default(),
         }
     }
@@ -32,8 +35,9 @@ impl Lateness {
     /// Returns the rows that are on time, and counts the others.
     pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<RecordBatch> {
         let times = milliseconds(rows.column(self.time))?;
-        let hashes = if self.passed.is_even() { Vec::new() } else { hash_keys(rows, &self.keys)? };
-        let passed = |row: usize| self.passed.for_hash(hashes.get(row).copied().unwrap_or(0));
+        let hashes =
+            if self.watermarks.is_uniform() { Vec::new() } else { hash_keys(rows, &self.keys)? };
+        let passed = |row: usize| self.watermarks.for_hash(hashes.get(row).copied().unwrap_or(0));
         let in_time: BooleanArray =
             times.iter().enumerate().map(|(row, time)| Some(time? > passed(row))).collect();
         self.counts.late_rows += in_time.false_count() as u64;

@@ -2,12 +2,12 @@
 //!
 //! | family | operators |
 //! | --- | --- |
-//! | `stateless` | Project, Filter, Unnest, ChangelogEncode, Materialize |
+//! | `stateless` | Project, Filter, Unnest, ChangelogEncode |
 //! | `aggregate` | GroupAggregate, and the accumulators |
 //! | `window` | WindowAssign, WindowAggregate and its two phases, SessionAssign, ChangelogSession |
 //! | `join` | ChangelogJoin, IntervalJoin, WindowJoin, LookupJoin |
 //! | `over` | OverAggregate, RunningAggregate |
-//! | `rank` | TopN, Sort, Limit |
+//! | `rank` | TopN, Sort, Limit, Materialize |
 //!
 //! Start with the [`Operator`] trait. Each operator's doc comment gives its state layout.
 
@@ -29,11 +29,9 @@ use std::time::Duration;
 
 use crate::Result;
 use crate::batch::Batch;
-pub(crate) use crate::batch::columns::milliseconds;
-use crate::memory::{Hold, MemoryBudget};
+use crate::memory::{MemoryBudget, Reservation};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
-pub(crate) use crate::work;
 pub(crate) use aggregate::accumulators::exact_sum_bytes;
 pub use build::build;
 pub(crate) use join::probe::match_counts::MatchCounts;
@@ -236,7 +234,7 @@ pub trait Transform: Send {
 }
 
 /// Emitted bytes are charged to the budget in steps of this size.
-const BYTES_PER_HOLD: usize = 4 << 20;
+const BYTES_PER_RESERVATION: usize = 4 << 20;
 /// An output is [full](Output::is_full) with this many batches, or after a batch larger than
 /// `SMALL_BATCH_BYTES`.
 const SMALL_BATCHES_MAX: usize = 64;
@@ -249,7 +247,7 @@ const SMALL_BATCH_BYTES: usize = 32 << 10;
 #[derive(Debug, Default)]
 pub struct Output {
     /// A reservation covers its own batch and the uncovered ones before it.
-    batches: VecDeque<(Batch, Option<Hold>)>,
+    batches: VecDeque<(Batch, Option<Reservation>)>,
     /// The budget, and the consumer name that the output is charged to.
     account: Option<(Arc<MemoryBudget>, &'static str)>,
     is_paused: bool,
@@ -273,7 +271,7 @@ impl Output {
             && !batch.is_empty()
         {
             self.unaccounted_bytes += batch.memory_bytes();
-            if self.unaccounted_bytes > BYTES_PER_HOLD {
+            if self.unaccounted_bytes > BYTES_PER_RESERVATION {
                 let bytes = std::mem::take(&mut self.unaccounted_bytes);
                 self.batches.push_back((batch, Some(budget.hold(operator, bytes)?)));
                 return Ok(());
@@ -297,7 +295,7 @@ impl Output {
     /// `Memory` if it does not.
     pub fn expect(&self, bytes: usize) -> Result<()> {
         match &self.account {
-            Some((budget, operator)) if bytes > BYTES_PER_HOLD => {
+            Some((budget, operator)) if bytes > BYTES_PER_RESERVATION => {
                 budget.hold(operator, bytes).map(drop)
             }
             _ => Ok(()),

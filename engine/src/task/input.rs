@@ -9,20 +9,20 @@ use super::source::{SourceDriver, SourceEvent};
 use super::{Meter, Task};
 use crate::batch_query::source_of;
 use crate::graph::Stage;
-use crate::memory::Holding;
+use crate::memory::MemoryUsage;
 use crate::operator::OperatorContext;
 use crate::{Epoch, Result};
 
 /// A command that the event loop handles.
-pub(super) enum Order {
+pub(super) enum Command {
     /// Emit this barrier.
     Barrier(Epoch),
     /// Stop at the current position.
     End,
 }
 
-pub(super) enum Happening {
-    Order(Order),
+pub(super) enum LoopEvent {
+    Command(Command),
     Input(Event),
     InputEnded,
     Source(SourceEvent),
@@ -30,14 +30,14 @@ pub(super) enum Happening {
     Tick,
 }
 
-pub(super) enum Inlet {
+pub(super) enum TaskInput {
     Gate(Gate),
     Source(Box<SourceDriver>),
 }
 
-impl Inlet {
+impl TaskInput {
     /// Returns the memory of the queued input.
-    pub(super) fn memory(&self) -> Holding {
+    pub(super) fn memory(&self) -> MemoryUsage {
         match self {
             Self::Gate(gate) => ("Exchange", gate.queued_bytes()),
             Self::Source(source) => ("Source", source.memory_bytes()),
@@ -49,28 +49,28 @@ impl Inlet {
     }
 
     /// Returns the next event. It is cancellation safe.
-    pub(super) async fn next(&mut self, ports: Ports, meter: &Meter) -> Result<Happening> {
+    pub(super) async fn next(&mut self, ports: Ports, meter: &Meter) -> Result<LoopEvent> {
         match self {
             Self::Gate(gate) => {
                 let event = poll_fn(|context| gate.poll_next(context, ports)).await?;
                 Ok(match event {
-                    Event::Ended => Happening::InputEnded,
-                    event => Happening::Input(event),
+                    Event::Ended => LoopEvent::InputEnded,
+                    event => LoopEvent::Input(event),
                 })
             }
-            Self::Source(source) => meter.time_polls(source.next()).await.map(Happening::Source),
+            Self::Source(source) => meter.time_polls(source.next()).await.map(LoopEvent::Source),
         }
     }
 }
 
-pub(super) fn open_inlet(
+pub(super) fn open_input(
     task: &mut Task,
     stage: &Stage,
     context: &OperatorContext,
-) -> Result<Inlet> {
+) -> Result<TaskInput> {
     let clock = Arc::clone(&task.connectors.clock);
     let Some(spec) = &stage.source else {
-        return Ok(Inlet::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)));
+        return Ok(TaskInput::Gate(Gate::new(std::mem::take(&mut task.inputs), clock)));
     };
     let source = source_of(spec, &task.connectors, &task.memory)?;
     let prepare = Chain::build(&spec.prepare, context, &mut task.state, &task.memory)?;
@@ -79,5 +79,5 @@ pub(super) fn open_inlet(
     let driver = SourceDriver::new(source, clock, splits, prepare, spec, idle_timeout)
         .staying_open(task.graph.stays_open(stage.id))
         .reporting_to(Arc::clone(&task.metrics));
-    Ok(Inlet::Source(Box::new(driver)))
+    Ok(TaskInput::Source(Box::new(driver)))
 }

@@ -8,7 +8,7 @@ use super::{ClientSink, Task};
 use crate::batch::Batch;
 use crate::connector::{self, Committable, SinkWriter};
 use crate::graph::{OperatorSpec, SinkSpec, SinkTarget, Stage};
-use crate::memory::Holding;
+use crate::memory::MemoryUsage;
 use crate::time::{Instant, Watermark};
 use crate::{Epoch, Error, Result};
 
@@ -74,7 +74,7 @@ fn row_text(batch: &Batch, row: usize) -> String {
 }
 
 /// The destination of the rows that a task's chain emits.
-pub(crate) enum Outlet {
+pub(crate) enum TaskOutput {
     /// To other tasks; without edges rows are dropped.
     Edges(Vec<EdgeWriter>),
     /// Into a table.
@@ -83,7 +83,7 @@ pub(crate) enum Outlet {
     Client(Box<dyn ClientSink>),
 }
 
-impl Outlet {
+impl TaskOutput {
     /// Opens the output of a task of `stage`.
     pub(crate) async fn open(task: &mut Task, stage: &Stage) -> Result<Self> {
         let Some(spec) = &stage.sink else {
@@ -194,7 +194,7 @@ impl Outlet {
     }
 
     /// Returns an estimate of the memory of the buffered output.
-    pub(crate) fn memory(&self) -> Holding {
+    pub(crate) fn memory(&self) -> MemoryUsage {
         match self {
             Self::Edges(edges) => ("Exchange", edges.iter().map(EdgeWriter::memory_bytes).sum()),
             Self::Table(table) => ("Sink", table.writer.memory_bytes()),

@@ -12,13 +12,12 @@ use datafusion::common::JoinType;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr, split_conjunction};
 
-use super::canonical;
-use super::hash_of;
+use super::{canonical, hash_of};
 use crate::function::CHANGE_WEIGHT;
 use crate::graph::CHANGELOG_MODE_OPTION;
 use crate::graph::dataflow::{Node, NodeKind};
 use crate::graph::{
-    AggregateCall, ChangelogMode, Emit, OperatorNode, OperatorSpec, Origins, SourceSpec,
+    AggregateCall, ChangelogMode, ColumnOrigins, Emit, OperatorNode, OperatorSpec, SourceSpec,
 };
 
 /// The rows that reach a node from one source or stateful operator.
@@ -179,8 +178,8 @@ fn through(operator: &OperatorNode, input: &Lineage) -> Lineage {
             let (signature, facts) = (spec.signature(&inputs).join("; "), spec.facts());
             output.conditions.push(Term::named(&signature, facts.name));
             let replaced = match facts.origins {
-                Origins::InPlaceBut(replaced) => replaced,
-                Origins::Moved(_) => (0..input.columns.len()).collect(),
+                ColumnOrigins::InPlaceBut(replaced) => replaced,
+                ColumnOrigins::Moved(_) => (0..input.columns.len()).collect(),
             };
             let column = |(index, field): (usize, &Arc<Field>)| match input.columns.get(index) {
                 Some(kept) if !replaced.contains(&index) => kept.clone(),

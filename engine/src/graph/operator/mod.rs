@@ -26,11 +26,11 @@ pub use self::over::running_aggregate::{
     Distance, RunningAggregateSpec, RunningCall, RunningFrame,
 };
 pub use self::rank::limit::LimitSpec;
+pub use self::rank::materialize::MaterializeSpec;
 pub use self::rank::sort::SortSpec;
 pub use self::rank::top_n::{Ranking, TopNSpec};
 pub use self::stateless::changelog_encode::ChangelogEncodeSpec;
 pub use self::stateless::filter::FilterSpec;
-pub use self::stateless::materialize::MaterializeSpec;
 pub use self::stateless::project::ProjectSpec;
 pub use self::stateless::unnest::UnnestSpec;
 pub use self::window::changelog_session::ChangelogSessionSpec;

@@ -11,12 +11,12 @@ use super::probe::cursor::Cursor;
 use super::probe::keys::{split_by_mask, without_nulls};
 use super::probe::pairs::Pairs;
 use super::probe::shape::JoinShape;
-use super::store::table::Table;
+use super::store::table::RowTable;
 use crate::batch::{Batch, record_batch};
 use crate::graph::{LOOKUP_TABLE, LookupJoinSpec, OperatorNode};
 use crate::hash::hash_keys;
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::table::lists::Lists;
+use crate::state::table::lists::AppendLists;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -35,10 +35,10 @@ pub(crate) struct LookupJoin {
     shape: JoinShape,
     is_outer: bool,
     keys: [Vec<usize>; 2],
-    table: Table,
+    table: RowTable,
     is_complete: bool,
     writes_table: bool,
-    lists: Lists,
+    lists: AppendLists,
     probing: Option<Probing>,
 }
 
@@ -77,10 +77,10 @@ impl LookupJoin {
                 spec.on.iter().map(|(stream, _)| *stream).collect(),
                 spec.on.iter().map(|(_, table)| *table).collect(),
             ],
-            table: Table::default(),
+            table: RowTable::default(),
             is_complete: false,
             writes_table: context.subtask == 0,
-            lists: Lists::new("table", VERSION),
+            lists: AppendLists::new("table", VERSION),
             probing: None,
         })
     }

@@ -1,6 +1,6 @@
 //! The four joins, and the code that they share.
 //!
-//! Each input's rows are stored in [`store`]: in columnar [tables](store::table::Table) indexed by
+//! Each input's rows are stored in [`store`]: in columnar [tables](store::table::RowTable) indexed by
 //! key hash or, if they can be retracted, as [counted](store::counted::CountedRows) distinct rows.
 //! In [`probe`], a batch probes the other input for candidate [pairs](probe::pairs::Pairs), and the
 //! join's [shape](probe::shape::JoinShape) verifies them and builds the output.

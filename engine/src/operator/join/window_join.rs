@@ -13,12 +13,12 @@ use super::probe::match_counts::MatchCounts;
 use super::probe::pairs::Pairs;
 use super::probe::shape::{JoinShape, Marked};
 use super::store::checkpoint::{self, SideWriter};
-use super::store::table::Table;
+use super::store::table::RowTable;
 use crate::batch::Batch;
 use crate::graph::{OperatorNode, WindowJoinSpec};
 use crate::hash::hash_keys;
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::table::watermarks::Passed;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -29,7 +29,7 @@ use crate::{Error, Result};
 /// Rows are grouped by window end. Equal window starts are an extra join key, since only sessions
 /// can share an end but not a start.
 ///
-/// State: the keyed tables `left` and `right` (see [`SideWriter`]), and [`Passed`].
+/// State: the keyed tables `left` and `right` (see [`SideWriter`]), and [`KeyGroupWatermarks`].
 #[derive(Debug)]
 pub(crate) struct WindowJoin {
     shape: JoinShape,
@@ -38,8 +38,8 @@ pub(crate) struct WindowJoin {
     group_keys: [Vec<usize>; 2],
     ends: [TimeColumn; 2],
     unit: SharedUnit,
-    windows: BTreeMap<i64, [Table; 2]>,
-    passed: Passed,
+    windows: BTreeMap<i64, [RowTable; 2]>,
+    watermarks: KeyGroupWatermarks,
     late_rows: u64,
     writers: [SideWriter; 2],
     firing: Firing,
@@ -52,11 +52,11 @@ pub(crate) struct WindowJoin {
 /// The overhead of a window beyond its row buffers, per column and fixed. With `HOP` there can be
 /// as many windows as rows.
 const COLUMN_BYTES: usize = 256;
-const WINDOW_BYTES: usize = 2 * size_of::<[Table; 2]>();
+const WINDOW_BYTES: usize = 2 * size_of::<[RowTable; 2]>();
 
-fn bytes_of(tables: &[Table; 2]) -> usize {
-    let columns = |table: &Table| table.batches().first().map_or(0, RecordBatch::num_columns);
-    let of_table = |table: &Table| table.memory_bytes() + columns(table) * COLUMN_BYTES;
+fn bytes_of(tables: &[RowTable; 2]) -> usize {
+    let columns = |table: &RowTable| table.batches().first().map_or(0, RecordBatch::num_columns);
+    let of_table = |table: &RowTable| table.memory_bytes() + columns(table) * COLUMN_BYTES;
     WINDOW_BYTES + tables.iter().map(of_table).sum::<usize>()
 }
 
@@ -73,10 +73,10 @@ struct Firing {
 
 impl Firing {
     /// Emits the next part of a window, and returns whether the window is finished.
-    fn go_on(
+    fn emit_next(
         &mut self,
         shape: &JoinShape,
-        [left, right]: &mut [Table; 2],
+        [left, right]: &mut [RowTable; 2],
         out: &mut Output,
     ) -> Result<bool> {
         let tracked = |side: usize, rows| if shape.roles[side].is_tracked() { rows } else { 0 };
@@ -100,13 +100,13 @@ impl Firing {
         Ok(true)
     }
 
-    /// Like [`go_on`](Self::go_on), but counts matches instead of forming pairs. Emits one left
+    /// Like [`emit_next`](Self::emit_next), but counts matches instead of forming pairs. Emits one left
     /// batch per call.
-    fn count_on(
+    fn emit_next_by_counting(
         &mut self,
         shape: &JoinShape,
         counts: &mut MatchCounts,
-        tables: &[Table; 2],
+        tables: &[RowTable; 2],
         out: &mut Output,
     ) -> Result<bool> {
         if let Some(rows) = tables[0].batches().get(self.batch) {
@@ -152,7 +152,10 @@ impl WindowJoin {
             ends: [left_end, right_end],
             unit,
             windows: BTreeMap::new(),
-            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            watermarks: KeyGroupWatermarks::new(
+                context.key_groups.clone(),
+                context.key_group_count,
+            ),
             late_rows: 0,
             writers: SideWriter::both(context.key_group_count),
             firing: Firing::default(),
@@ -165,12 +168,12 @@ impl WindowJoin {
     }
 
     fn without_late(&self, side: usize, rows: &RecordBatch) -> Result<(RecordBatch, u64)> {
-        let (all, column) = (self.passed.for_all(), self.ends[side]);
-        if self.passed.is_even() {
+        let (all, column) = (self.watermarks.minimum(), self.ends[side]);
+        if self.watermarks.is_uniform() {
             return without_late(rows, column, |_, end| self.is_over(end, all));
         }
         let hashes = hash_keys(rows, &self.group_keys[side])?;
-        let passed = |row: usize| self.passed.for_hash(hashes[row]);
+        let passed = |row: usize| self.watermarks.for_hash(hashes[row]);
         without_late(rows, column, |row, end| self.is_over(end, passed(row)))
     }
 
@@ -231,7 +234,7 @@ impl Operator for WindowJoin {
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        self.passed.advance(watermark.0);
+        self.watermarks.advance(watermark.0);
         self.resume(out)?;
         Ok(watermark)
     }
@@ -241,13 +244,15 @@ impl Operator for WindowJoin {
             .windows
             .keys()
             .next()
-            .is_some_and(|end| self.is_over(*end, self.passed.for_all()))
+            .is_some_and(|end| self.is_over(*end, self.watermarks.minimum()))
             && let Some(mut window) = self.windows.first_entry()
         {
             self.held_bytes -= bytes_of(window.get());
             let is_done = match &mut self.counts {
-                Some(counts) => self.firing.count_on(&self.shape, counts, window.get(), out)?,
-                None => self.firing.go_on(&self.shape, window.get_mut(), out)?,
+                Some(counts) => {
+                    self.firing.emit_next_by_counting(&self.shape, counts, window.get(), out)?
+                }
+                None => self.firing.emit_next(&self.shape, window.get_mut(), out)?,
             };
             if is_done {
                 window.remove();
@@ -267,11 +272,11 @@ impl Operator for WindowJoin {
             let tables = self.windows.values_mut().map(|tables| (&mut tables[side], &[][..]));
             self.writers[side].write(tables.collect(), &self.group_keys[side], writer)?;
         }
-        self.passed.write(writer)
+        self.watermarks.write(writer)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.passed.restore(state)?;
+        self.watermarks.restore(state)?;
         for side in 0..2 {
             for (rows, _) in checkpoint::read(side, &self.shape.schemas[side], state)? {
                 self.add(side, &rows)?;

@@ -7,13 +7,12 @@ use arrow::compute::{
 use arrow::error::ArrowError;
 
 use crate::batch::columns::milliseconds;
-use crate::batch::size::Ledger;
+use crate::batch::size::BufferTracker;
 use crate::batch::views;
 use crate::graph::SortKey;
-use crate::hash::hash_keys;
-use crate::hash::key_group;
+use crate::hash::{hash_keys, key_group};
 use crate::operator::OperatorContext;
-use crate::operator::late_rows::Lateness;
+use crate::operator::late_rows::LateRowFilter;
 use crate::state::table::slots::RowSlots;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
@@ -31,9 +30,9 @@ pub(crate) struct TimeBuffer {
     /// The time column, then the tie-breakers. Remaining ties are broken by the other columns.
     order_by: Vec<SortKey>,
     runs: Vec<Run>,
-    ledger: Ledger,
+    buffers: BufferTracker,
     slots: RowSlots,
-    pub(crate) lateness: Lateness,
+    pub(crate) late_filter: LateRowFilter,
     key_group_count: u16,
 }
 
@@ -56,32 +55,32 @@ impl TimeBuffer {
         order_by: &[SortKey],
         context: &OperatorContext,
     ) -> Option<Self> {
-        let lateness = Lateness::new(keys, order_by.first()?.column, context);
+        let late_filter = LateRowFilter::new(keys, order_by.first()?.column, context);
         Some(Self {
             order_by: order_by.to_vec(),
             runs: Vec::new(),
-            ledger: Ledger::default(),
+            buffers: BufferTracker::default(),
             slots: RowSlots::default(),
-            lateness,
+            late_filter,
             key_group_count: context.key_group_count,
         })
     }
 
     /// Buffers the rows that are not late.
     pub(crate) fn push(&mut self, rows: &RecordBatch) -> Result<()> {
-        let rows = self.lateness.admit(rows)?;
+        let rows = self.late_filter.admit(rows)?;
         self.hold(&rows)
     }
 
     fn hold(&mut self, rows: &RecordBatch) -> Result<()> {
         if rows.num_rows() > 0 {
-            let order = sort_to_indices(rows.column(self.lateness.time), None, None);
+            let order = sort_to_indices(rows.column(self.late_filter.time), None, None);
             let rows = views::compact(
                 &order.and_then(|order| take_record_batch(rows, &order)).map_err(failed)?,
             );
-            self.ledger.add(&rows);
+            self.buffers.add(&rows);
             self.runs.push(Run {
-                times: milliseconds(rows.column(self.lateness.time))?,
+                times: milliseconds(rows.column(self.late_filter.time))?,
                 first_slot: self.slots.issue(rows.num_rows()),
                 rows,
             });
@@ -94,7 +93,7 @@ impl TimeBuffer {
         let Some(first) = self.runs.iter().map(|run| run.times.value(0)).min() else {
             return Ok(None);
         };
-        let mut until = self.lateness.passed.for_all();
+        let mut until = self.late_filter.watermarks.minimum();
         while until > first
             && self.runs.iter().map(|run| run.count_until(until)).sum::<usize>() > SORTED_ROWS
         {
@@ -107,10 +106,10 @@ impl TimeBuffer {
             due.push(run.rows.slice(0, count));
             self.slots.release(run.first_slot..run.first_slot + count as u64);
             run.first_slot += count as u64;
-            self.ledger.remove(&run.rows);
+            self.buffers.remove(&run.rows);
             (run.rows, run.times) = (run.rows.slice(count, rest), run.times.slice(count, rest));
             if rest > 0 {
-                self.ledger.add(&run.rows);
+                self.buffers.add(&run.rows);
             }
         }
         self.runs.retain(|run| run.rows.num_rows() > 0);
@@ -136,25 +135,25 @@ impl TimeBuffer {
     }
 
     pub(crate) fn write(&mut self, writer: &mut StateWriter) -> Result<()> {
-        let (void, unsaved) = self.slots.take();
-        writer.tombstones(NAME, VERSION, &void)?;
+        let (deleted, unsaved) = self.slots.take();
+        writer.tombstones(NAME, VERSION, &deleted)?;
         for Run { rows, first_slot, .. } in self.runs.iter().filter(|run| run.first_slot >= unsaved)
         {
-            let hashes = hash_keys(rows, &self.lateness.keys)?.into_iter();
+            let hashes = hash_keys(rows, &self.late_filter.keys)?.into_iter();
             let groups = hashes.map(|hash| key_group(hash, self.key_group_count)).collect();
             let slots = (*first_slot..).take(rows.num_rows()).collect();
             writer.delta(NAME, VERSION, rows.clone(), groups, slots)?;
         }
-        self.lateness.passed.write(writer)
+        self.late_filter.watermarks.write(writer)
     }
 
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         state.keyed(NAME, VERSION)?.iter().try_for_each(|rows| self.hold(rows))?;
-        self.lateness.passed.restore(state)
+        self.late_filter.watermarks.restore(state)
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.ledger.bytes()
+        self.buffers.bytes()
     }
 }
 

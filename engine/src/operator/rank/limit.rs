@@ -7,8 +7,7 @@ use arrow::array::{ArrayRef, Int64Array};
 use crate::batch::Batch;
 use crate::graph::LimitSpec;
 use crate::operator::{Operator, Output};
-use crate::state::table::columns::numbers;
-use crate::state::table::columns::part;
+use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -66,12 +65,12 @@ impl Operator for Limit {
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         // Stored as the same bits; the sign is irrelevant.
         let taken: ArrayRef = Arc::new(Int64Array::from(vec![self.taken as i64]));
-        writer.list(NAME, VERSION, part(vec![taken], 1)?)
+        writer.list(NAME, VERSION, unnamed_batch(vec![taken], 1)?)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.list(NAME, VERSION)? {
-            let taken = numbers(&rows, 0)?;
+            let taken = int64_column(&rows, 0)?;
             let taken = taken.values().iter().map(|taken| *taken as u64).sum::<u64>();
             self.taken = taken.min(self.enough());
         }

@@ -1,5 +1,6 @@
-//! Operators that order, rank or limit rows.
+//! Operators that order, number or limit rows.
 
 pub(super) mod limit;
+pub(super) mod materialize;
 pub(super) mod sort;
 pub(super) mod top_n;

@@ -7,7 +7,7 @@ use arrow::compute::{SortOptions, interleave_record_batch};
 use arrow::row::{RowConverter, Rows, SortField};
 
 use crate::batch::Batch;
-use crate::batch::size::Ledger;
+use crate::batch::size::BufferTracker;
 use crate::graph::SortSpec;
 use crate::operator::{Operator, Output};
 use crate::state::{StateReader, StateWriter};
@@ -29,13 +29,13 @@ const SPARE_ROWS: usize = 8 * BATCH_ROWS;
 pub(crate) struct Sort {
     spec: SortSpec,
     keys: RowConverter,
-    held: Vec<Held>,
-    held_rows: usize,
-    ledger: Ledger,
+    buffered: Vec<Buffered>,
+    buffered_rows: usize,
+    buffers: BufferTracker,
 }
 
 /// A batch and its encoded sort keys.
-struct Held {
+struct Buffered {
     rows: RecordBatch,
     keys: Rows,
 }
@@ -54,9 +54,9 @@ impl Sort {
         Ok(Self {
             spec: spec.clone(),
             keys,
-            held: Vec::new(),
-            held_rows: 0,
-            ledger: Ledger::default(),
+            buffered: Vec::new(),
+            buffered_rows: 0,
+            buffers: BufferTracker::default(),
         })
     }
 
@@ -64,19 +64,19 @@ impl Sort {
         let columns: Vec<ArrayRef> =
             self.spec.keys.iter().map(|key| rows.column(key.column).clone()).collect();
         let keys = self.keys.convert_columns(&columns).map_err(failed)?;
-        self.held_rows += rows.num_rows();
-        self.ledger.add(&rows);
-        self.held.push(Held { rows, keys });
+        self.buffered_rows += rows.num_rows();
+        self.buffers.add(&rows);
+        self.buffered.push(Buffered { rows, keys });
         Ok(())
     }
 
     /// Returns the batch and row of each row within the limit, in order.
     fn sorted(&self) -> Vec<(usize, usize)> {
-        let places = |(batch, held): (usize, &Held)| {
-            (0..held.rows.num_rows()).map(move |row| (batch, row)).collect::<Vec<_>>()
+        let places = |(batch, buffered): (usize, &Buffered)| {
+            (0..buffered.rows.num_rows()).map(move |row| (batch, row)).collect::<Vec<_>>()
         };
-        let mut places: Vec<_> = self.held.iter().enumerate().flat_map(places).collect();
-        let key = |(batch, row): (usize, usize)| self.held[batch].keys.row(row);
+        let mut places: Vec<_> = self.buffered.iter().enumerate().flat_map(places).collect();
+        let key = |(batch, row): (usize, usize)| self.buffered[batch].keys.row(row);
         let by_key = |left: &(usize, usize), right: &(usize, usize)| -> Ordering {
             key(*left).cmp(&key(*right)).then(left.cmp(right))
         };
@@ -94,19 +94,20 @@ impl Sort {
     /// Passes the rows within the limit to `give`, in order, and empties the buffer.
     fn take(&mut self, mut give: impl FnMut(RecordBatch) -> Result<()>) -> Result<()> {
         let places = self.sorted();
-        let batches: Vec<&RecordBatch> = self.held.iter().map(|held| &held.rows).collect();
+        let batches: Vec<&RecordBatch> =
+            self.buffered.iter().map(|buffered| &buffered.rows).collect();
         for places in places.chunks(BATCH_ROWS) {
             give(interleave_record_batch(&batches, places).map_err(failed)?)?;
         }
-        self.held.clear();
-        (self.held_rows, self.ledger) = Default::default();
+        self.buffered.clear();
+        (self.buffered_rows, self.buffers) = Default::default();
         Ok(())
     }
 
     /// Drops the rows beyond the limit, once enough have accumulated.
     fn prune(&mut self) -> Result<()> {
         let enough = usize::try_from(self.spec.count).unwrap_or(usize::MAX);
-        if self.held_rows <= enough.saturating_mul(2).saturating_add(SPARE_ROWS) {
+        if self.buffered_rows <= enough.saturating_mul(2).saturating_add(SPARE_ROWS) {
             return Ok(());
         }
         let mut wanted = Vec::new();
@@ -151,8 +152,8 @@ impl Operator for Sort {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        for held in &self.held {
-            writer.list(NAME, VERSION, held.rows.clone())?;
+        for buffered in &self.buffered {
+            writer.list(NAME, VERSION, buffered.rows.clone())?;
         }
         Ok(())
     }
@@ -162,7 +163,8 @@ impl Operator for Sort {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.ledger.bytes() + self.held.iter().map(|held| held.keys.size()).sum::<usize>()
+        self.buffers.bytes()
+            + self.buffered.iter().map(|buffered| buffered.keys.size()).sum::<usize>()
     }
 }
 

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use arrow::datatypes::SchemaRef;
 
-use crate::batch::Batch;
-use crate::batch::{RowKind, row_kinds};
+use crate::batch::{Batch, RowKind, row_kinds};
 use crate::operator::{Output, Transform};
 use crate::{Error, Result};
 

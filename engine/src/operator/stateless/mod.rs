@@ -3,6 +3,5 @@
 pub(super) mod adapter;
 pub(super) mod changelog_encode;
 pub(super) mod filter;
-pub(super) mod materialize;
 pub(super) mod project;
 pub(super) mod unnest;

@@ -7,8 +7,7 @@ use arrow::compute::max;
 
 use crate::Result;
 use crate::graph::Window;
-use crate::state::table::columns::numbers;
-use crate::state::table::columns::part;
+use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
 
@@ -27,33 +26,33 @@ const INSTANTS_PER_LOOK: i64 = 10;
 /// State: the list `clock`, version 1, with that watermark.
 pub(crate) struct WindowClock {
     window: Window,
-    passed: TimestampMs,
+    watermark: TimestampMs,
     looked: bool,
 }
 
 impl WindowClock {
     /// Creates a clock that has not advanced yet.
     pub(crate) fn new(window: Window) -> Self {
-        Self { window, passed: TimestampMs::MIN, looked: false }
+        Self { window, watermark: TimestampMs::MIN, looked: false }
     }
 
     /// Returns the time to assign to rows that arrive at `now`.
     pub(crate) fn time_of_rows(&self, now: TimestampMs) -> TimestampMs {
-        now.max(self.passed.saturating_add(1))
+        now.max(self.watermark.saturating_add(1))
     }
 
     /// Advances to `now` and returns the watermark, which is earlier because rows can still arrive
     /// at `now`.
     pub(crate) fn advance(&mut self, now: TimestampMs) -> TimestampMs {
         self.looked = true;
-        self.passed = self.passed.max(now.saturating_sub(1));
-        self.passed
+        self.watermark = self.watermark.max(now.saturating_sub(1));
+        self.watermark
     }
 
     /// Returns when to advance next.
     pub(crate) fn next_timer(&self) -> TimestampMs {
         if self.looked {
-            let slice = self.window.slice(self.passed.saturating_add(1));
+            let slice = self.window.slice(self.watermark.saturating_add(1));
             let is_instant = slice.end - slice.start == 1;
             if is_instant { slice.start.saturating_add(INSTANTS_PER_LOOK) } else { slice.end }
         } else {
@@ -63,14 +62,15 @@ impl WindowClock {
 
     /// Writes the watermark.
     pub(crate) fn write(&self, writer: &mut StateWriter) -> Result<()> {
-        let passed: ArrayRef = Arc::new(Int64Array::from(vec![self.passed]));
-        writer.list(NAME, VERSION, part(vec![passed], 1)?)
+        let passed: ArrayRef = Arc::new(Int64Array::from(vec![self.watermark]));
+        writer.list(NAME, VERSION, unnamed_batch(vec![passed], 1)?)
     }
 
     /// Resumes from the latest watermark of any subtask in the checkpoint.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.list(NAME, VERSION)? {
-            self.passed = self.passed.max(max(&numbers(&rows, 0)?).unwrap_or(TimestampMs::MIN));
+            self.watermark =
+                self.watermark.max(max(&int64_column(&rows, 0)?).unwrap_or(TimestampMs::MIN));
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use super::partial_groups::Grouping;
 use super::slice_store::Slices;
 use super::slicing::{RowSelection, Span, divide_batch};
 use super::window_aggregate::insertions;
-use crate::batch::columns::conform;
+use crate::batch::columns::cast_to_field;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{AggregateCall, OperatorNode, WindowAggregateSpec, WindowSpec};
 use crate::operator::{Operator, Output};
@@ -143,7 +143,7 @@ impl LocalWindowAggregate {
         let columns = columns
             .chain([times(slice.start), times(slice.end)])
             .zip(self.schema.fields())
-            .map(|(column, field)| conform(column, field))
+            .map(|(column, field)| cast_to_field(column, field))
             .collect::<Result<_>>()?;
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
             .map_err(|error| Error::compute("build partial aggregates", error))?;

@@ -11,7 +11,7 @@ use datafusion::physical_plan::aggregates::order::GroupOrdering;
 use crate::graph::AggregateCall;
 use crate::operator::aggregate::accumulators::WindowDistinct;
 use crate::operator::aggregate::call::{Aggregate, Arguments};
-use crate::state::table::columns::part;
+use crate::state::table::columns::unnamed_batch;
 use crate::{Error, Result};
 
 /// The keys and aggregates of a window aggregation.
@@ -102,13 +102,13 @@ enum Accumulator {
         slack: usize,
     },
     /// An accumulator that can be read repeatedly.
-    Lasting(WindowDistinct),
+    Rereadable(WindowDistinct),
 }
 
 impl Accumulator {
     fn new(call: &AggregateCall, aggregate: &Arc<Aggregate>, input: &SchemaRef) -> Result<Self> {
         Ok(match WindowDistinct::new(call, aggregate, input)? {
-            Some(distinct) => Self::Lasting(distinct),
+            Some(distinct) => Self::Rereadable(distinct),
             None => {
                 Self::ReadOnce { groups: aggregate.groups_accumulator()?, slack: aggregate.slack() }
             }
@@ -118,7 +118,7 @@ impl Accumulator {
     fn groups(&mut self) -> &mut dyn GroupsAccumulator {
         match self {
             Self::ReadOnce { groups, .. } => groups.as_mut(),
-            Self::Lasting(distinct) => distinct,
+            Self::Rereadable(distinct) => distinct,
         }
     }
 
@@ -128,16 +128,16 @@ impl Accumulator {
         &mut self,
         aggregate: &Aggregate,
         ids: &[usize],
-        anew: impl FnOnce() -> Result<Self>,
+        recreate: impl FnOnce() -> Result<Self>,
     ) -> Result<ArrayRef> {
         let failed = |error| aggregate.failed(error);
         let count = ids.len();
         let in_order: Vec<usize> = (0..count).collect();
-        if let Self::Lasting(distinct) = self {
+        if let Self::Rereadable(distinct) = self {
             let result = distinct.evaluate(EmitTo::All).map_err(failed)?;
             if ids != in_order {
                 let state = distinct.state(EmitTo::All).map_err(failed)?;
-                *self = anew()?;
+                *self = recreate()?;
                 self.groups().merge_batch(&state, ids, count).map_err(failed)?;
             }
             return Ok(result);
@@ -145,7 +145,7 @@ impl Accumulator {
         let state = self.groups().state(EmitTo::All).map_err(failed)?;
         let mut read = aggregate.groups_accumulator()?;
         read.merge_batch(&state, &in_order, count).map_err(failed)?;
-        *self = anew()?;
+        *self = recreate()?;
         self.groups().merge_batch(&state, ids, count).map_err(failed)?;
         read.evaluate(EmitTo::All).map_err(failed)
     }
@@ -153,7 +153,7 @@ impl Accumulator {
     fn memory_bytes(&self) -> usize {
         match self {
             Self::ReadOnce { groups, slack } => groups.size() * slack,
-            Self::Lasting(distinct) => distinct.size(),
+            Self::Rereadable(distinct) => distinct.size(),
         }
     }
 }
@@ -238,7 +238,7 @@ impl PartialGroups {
             let state = state.map_err(|error| aggregate.failed(error))?;
             columns.extend(state);
         }
-        part(columns, groups)
+        unnamed_batch(columns, groups)
     }
 
     /// Turns the groups into columns of keys and results; returns their number as well.
@@ -260,8 +260,8 @@ impl PartialGroups {
         self.intern(groups, &columns)?;
         let calls = grouping.calls.iter().zip(&grouping.aggregates);
         for (accumulator, (call, aggregate)) in self.accumulators.iter_mut().zip(calls) {
-            let anew = || Accumulator::new(call, aggregate, &grouping.input);
-            columns.push(accumulator.read(aggregate, &self.groups, anew)?);
+            let recreate = || Accumulator::new(call, aggregate, &grouping.input);
+            columns.push(accumulator.read(aggregate, &self.groups, recreate)?);
         }
         Ok((columns, groups))
     }

@@ -12,8 +12,7 @@ use crate::hash::{hash_columns, key_group};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
-use crate::state::table::columns::numbers;
-use crate::state::table::columns::part;
+use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
@@ -128,7 +127,7 @@ impl SessionKeys {
             Arc::new(Int64Array::from_iter_values(groups.iter().copied().map(i64::from))),
             Arc::new(Int64Array::from_iter_values(self.forgotten.values().copied())),
         ];
-        writer.keyed(FORGOTTEN, VERSION, part(columns, groups.len())?, groups)?;
+        writer.keyed(FORGOTTEN, VERSION, unnamed_batch(columns, groups.len())?, groups)?;
         // Without keys there is a group before the first row.
         self.fired.grow(self.table.id_bound(), || None);
         let changed = self.table.take_changes(writer)?.into_iter();
@@ -137,17 +136,17 @@ impl SessionKeys {
         let mut columns: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(ends))];
         columns.extend(self.table.keys(&ids)?);
         let key_groups = self.table.key_groups(&ids, self.key_group_count);
-        self.table.save(&ids, part(columns, ids.len())?, key_groups, writer)
+        self.table.save(&ids, unnamed_batch(columns, ids.len())?, key_groups, writer)
     }
 
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.keyed(FORGOTTEN, VERSION)? {
-            let (groups, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
+            let (groups, ends) = (int64_column(&rows, 0)?, int64_column(&rows, 1)?);
             let groups = groups.values().iter().map(|group| *group as u16);
             self.forgotten.extend(groups.zip(ends.values().iter().copied()));
         }
         for (_, rows) in self.table.saved(state)? {
-            let (ends, mut hashes) = (numbers(&rows, 0)?, Vec::new());
+            let (ends, mut hashes) = (int64_column(&rows, 0)?, Vec::new());
             let keys = &rows.columns()[1..];
             hash_columns(keys, &mut hashes)?;
             for (id, end) in self.intern(rows.num_rows(), keys, &hashes)?.iter().zip(ends.values())

@@ -12,9 +12,8 @@ use crate::Result;
 use crate::batch::size::held_bytes;
 use crate::hash::{hash_columns, key_group};
 use crate::operator::aggregate::call::Arguments;
-use crate::state::table::columns::numbers;
-use crate::state::table::columns::part;
-use crate::state::table::lists::{Lists, Saved};
+use crate::state::table::columns::{int64_column, unnamed_batch};
+use crate::state::table::lists::{AppendLists, ListProgress};
 use crate::state::{StateReader, StateWriter};
 
 const VERSION: u16 = 2;
@@ -33,7 +32,7 @@ struct SliceGroups {
     parts: Vec<RecordBatch>,
     /// The size of `parts`, measured when each is added rather than per batch.
     parts_bytes: usize,
-    saved: Saved,
+    saved: ListProgress,
     open: Option<PartialGroups>,
     held_bytes: usize,
 }
@@ -52,7 +51,7 @@ impl SliceGroups {
         }
         if self.parts.len() > PARTS_MAX {
             let merged = merge(grouping, self.parts.drain(..))?.seal(grouping)?;
-            (self.parts_bytes, self.saved) = (0, Saved::Nothing);
+            (self.parts_bytes, self.saved) = (0, ListProgress::Nothing);
             self.add_part(merged);
         }
         Ok(())
@@ -96,12 +95,12 @@ fn merge_into<P: Borrow<RecordBatch>>(
 /// Reading DataFusion's accumulators consumes them, so a slice is first *sealed* into an immutable
 /// *part* of keys and partial states, unless it is read for the last time.
 ///
-/// State: the keyed table `slices`, version 2, written through [`Lists`]. Columns: the start and
+/// State: the keyed table `slices`, version 2, written through [`AppendLists`]. Columns: the start and
 /// end of the slice, the keys, then the partial state of each aggregate.
 pub(crate) struct Slices {
     grouping: Grouping,
     by_span: BTreeMap<Span, SliceGroups>,
-    lists: Lists,
+    lists: AppendLists,
     held_bytes: usize,
     bytes_per_slice: usize,
     fired_bytes: usize,
@@ -110,7 +109,7 @@ pub(crate) struct Slices {
 impl Slices {
     /// Creates an instance without slices.
     pub(crate) fn new(grouping: Grouping) -> Self {
-        let lists = Lists::new("slices", VERSION);
+        let lists = AppendLists::new("slices", VERSION);
         let bytes_per_slice = SLICE_BYTES + COLUMN_BYTES * grouping.part_fields().len();
         let by_span = BTreeMap::new();
         Self { grouping, by_span, lists, held_bytes: 0, bytes_per_slice, fired_bytes: 0 }
@@ -300,7 +299,7 @@ impl Slices {
     /// Restores the slices that were written.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.keyed("slices", VERSION)? {
-            let (starts, ends) = (numbers(&rows, 0)?, numbers(&rows, 1)?);
+            let (starts, ends) = (int64_column(&rows, 0)?, int64_column(&rows, 1)?);
             let (spans, _) = divide_by_span(rows.num_rows(), |row, _| {
                 Some(Span { end: ends.value(row), start: starts.value(row) })
             });
@@ -308,7 +307,7 @@ impl Slices {
                 let columns = rows.columns()[SPAN_COLUMNS..].iter();
                 // Copied, so that a dropped slice does not stay in memory through a shared buffer.
                 let columns = columns.map(|column| picked.copy(column)).collect::<Result<_>>()?;
-                self.add_part(span, part(columns, picked.len())?)?;
+                self.add_part(span, unnamed_batch(columns, picked.len())?)?;
             }
         }
         Ok(())
@@ -333,7 +332,7 @@ fn with_span(span: Span, rows: &RecordBatch) -> Result<RecordBatch> {
         Arc::new(Int64Array::from_value(span.end, count)),
     ];
     columns.extend(rows.columns().iter().cloned());
-    part(columns, count)
+    unnamed_batch(columns, count)
 }
 
 #[cfg(test)]
@@ -348,7 +347,7 @@ mod tests {
         let grouping = Grouping::new(&[0], &[], &schema("k:int")).expect("a grouping");
         let mut slices = Slices::new(grouping);
         let keys = |range: Range<i64>| {
-            part(vec![Arc::new(Int64Array::from_iter_values(range))], 100).expect("keys")
+            unnamed_batch(vec![Arc::new(Int64Array::from_iter_values(range))], 100).expect("keys")
         };
         let spans = [Span { end: 10, start: 0 }, Span { end: 20, start: 10 }];
         for turn in 0..=PARTS_MAX as i64 {
@@ -379,7 +378,9 @@ mod tests {
         let span = |index: usize| Span { end: index as i64 * 10 + 10, start: index as i64 * 10 };
         for (index, size) in sizes.into_iter().enumerate() {
             let keys = Arc::new(Int64Array::from_iter_values(0..size));
-            slices.add_part(span(index), part(vec![keys], size as usize).expect("keys")).unwrap();
+            slices
+                .add_part(span(index), unnamed_batch(vec![keys], size as usize).expect("keys"))
+                .unwrap();
         }
         let mut writer = StateWriter::default();
         slices.snapshot(&mut writer, 256).expect("is written");

@@ -19,7 +19,7 @@ pub type StateTables = Vec<(OperatorId, StateTable)>;
 #[derive(Debug, Default)]
 pub struct Merger {
     /// By operator, subtask, and the table's name and version.
-    void: BTreeMap<(OperatorId, u32, String, u16), SlotSet>,
+    deleted: BTreeMap<(OperatorId, u32, String, u16), SlotSet>,
 }
 
 impl Merger {
@@ -33,10 +33,12 @@ impl Merger {
             let key = |subtask| (operator, subtask, table.name.clone(), table.version);
             match table.kind {
                 StateKind::Tombstones { subtask } => {
-                    self.void.entry(key(subtask)).or_default().add_rows(&table.rows)?;
+                    self.deleted.entry(key(subtask)).or_default().add_rows(&table.rows)?;
                 }
-                StateKind::Delta { subtask } if let Some(void) = self.void.get(&key(subtask)) => {
-                    standing.push((operator, without(table, void)?));
+                StateKind::Delta { subtask }
+                    if let Some(deleted) = self.deleted.get(&key(subtask)) =>
+                {
+                    standing.push((operator, without(table, deleted)?));
                 }
                 StateKind::Delta { .. } | StateKind::Full => standing.push((operator, table)),
             }
@@ -52,17 +54,17 @@ impl Merger {
     /// # Errors
     /// `Compute`, which indicates a bug.
     pub fn tombstones(self) -> Result<StateTables> {
-        let table = |((operator, subtask, name, version), void): (_, SlotSet)| {
-            let (kind, rows) = (StateKind::Tombstones { subtask }, void.to_rows()?);
+        let table = |((operator, subtask, name, version), deleted): (_, SlotSet)| {
+            let (kind, rows) = (StateKind::Tombstones { subtask }, deleted.to_rows()?);
             Ok((operator, StateTable { name, version, kind, rows, key_groups: None }))
         };
-        self.void.into_iter().map(table).collect()
+        self.deleted.into_iter().map(table).collect()
     }
 }
 
-fn without(table: StateTable, void: &SlotSet) -> Result<StateTable> {
+fn without(table: StateTable, deleted: &SlotSet) -> Result<StateTable> {
     let slots = numbers(table.rows.columns().last())?;
-    let stands = slots.iter().map(|slot| !void.contains(*slot)).collect();
+    let stands = slots.iter().map(|slot| !deleted.contains(*slot)).collect();
     table.filter(stands)
 }
 
@@ -120,14 +122,14 @@ mod tests {
 
     impl Model {
         fn snapshot(&mut self) {
-            let (void, ids) = self.changed.take(self.values.len());
+            let (deleted, ids) = self.changed.take(self.values.len());
             let values: Vec<u64> = ids.iter().map(|id| self.values[*id as usize]).collect();
             let groups = values.iter().map(|value| (value % 10) as u16).collect();
             let values = Arc::new(UInt64Array::from(values)) as ArrayRef;
             let rows = RecordBatch::try_from_iter([("value", values)]).unwrap();
             let slots = ids.iter().map(|id| self.changed.slot(*id)).collect();
             let mut writer = StateWriter::default();
-            writer.tombstones("values", 1, &void).unwrap();
+            writer.tombstones("values", 1, &deleted).unwrap();
             writer.delta("values", 1, rows, groups, slots).unwrap();
             self.chain.extend(writer.finish().0.into_iter().map(|table| (OperatorId(1), table)));
         }

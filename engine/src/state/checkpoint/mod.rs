@@ -19,7 +19,7 @@ use super::Counts;
 use crate::batch::size::row_bytes;
 use crate::batch::views;
 use crate::connector::SplitState;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::{OperatorId, Result};
 
 /// One table of an operator's state in a snapshot.
@@ -102,7 +102,7 @@ pub struct TaskSnapshot {
     /// from the tables because a restore reassigns them before any task runs.
     pub splits: Vec<SplitState>,
     /// Reservations that count the tables against the memory budget until they are written.
-    pub holds: Vec<Arc<Hold>>,
+    pub holds: Vec<Arc<Reservation>>,
     /// The memory used by the subtask's operators, in bytes.
     pub held_bytes: usize,
     /// The subtask's row counts at the barrier.

@@ -7,7 +7,7 @@ use arrow::array::{RecordBatch, UInt64Array};
 use super::merge::gather;
 use super::{StateKind, StateTable};
 use crate::batch::size::own_bytes;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::state::table::columns::with_column;
 use crate::state::table::slots::SlotSet;
 use crate::{OperatorId, Result};
@@ -21,13 +21,13 @@ pub struct StateWriter {
     subtask: u32,
     tables: Vec<StateTable>,
     /// Counts the copied state against the memory budget, if there is one.
-    hold: Option<Hold>,
+    hold: Option<Reservation>,
 }
 
 impl StateWriter {
     /// Creates an empty writer. The memory of its tables is added to `hold`.
     #[must_use]
-    pub fn new(subtask: usize, hold: Option<Hold>) -> Self {
+    pub fn new(subtask: usize, hold: Option<Reservation>) -> Self {
         Self { subtask: subtask as u32, tables: Vec::new(), hold }
     }
 
@@ -121,7 +121,7 @@ impl StateWriter {
 
     /// Returns the tables and their memory reservation.
     #[must_use]
-    pub fn finish(self) -> (Vec<StateTable>, Option<Hold>) {
+    pub fn finish(self) -> (Vec<StateTable>, Option<Reservation>) {
         (self.tables, self.hold)
     }
 }

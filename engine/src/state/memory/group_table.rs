@@ -7,8 +7,8 @@ use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
 use arrow::row::{RowConverter, Rows, SortField};
 use hashbrown::hash_table::Entry;
 
-use super::pages::{Pages, Place, Texts};
-use super::partitioned_table::PartedTable;
+use super::pages::{ArenaRef, ByteArena, Pages};
+use super::partitioned_table::PartitionedTable;
 use crate::{Error, Result};
 
 /// Freed keys are compacted away only once they take this many bytes.
@@ -26,11 +26,11 @@ pub(crate) struct GroupTable {
     joins_floats: bool,
     /// The encoded keys of the current batch; retained to reuse the allocation.
     scratch: Option<Rows>,
-    ids: PartedTable<u32>,
+    ids: PartitionedTable<u32>,
     hashes: Pages<u64>,
     /// The location of each id's key.
-    places: Pages<Place>,
-    texts: Texts,
+    places: Pages<ArenaRef>,
+    arena: ByteArena,
     gaps_bytes: usize,
     free: Vec<u32>,
 }
@@ -54,10 +54,10 @@ impl GroupTable {
             scratch: converter.as_ref().map(|converter| converter.empty_rows(0, 0)),
             converter,
             joins_floats: true,
-            ids: PartedTable::default(),
+            ids: PartitionedTable::default(),
             hashes: Pages::default(),
             places: Pages::default(),
-            texts: Texts::default(),
+            arena: ByteArena::default(),
             gaps_bytes: 0,
             free: Vec::new(),
         })
@@ -107,17 +107,17 @@ impl GroupTable {
         found.reserve(rows);
         self.ids.warm(hashes);
         for (key, hash) in scratch.iter().zip(hashes) {
-            let (places, texts, known) = (&self.places, &self.texts, &self.hashes);
+            let (places, arena, known) = (&self.places, &self.arena, &self.hashes);
             let same = |id: &u32| {
                 let id = *id as usize;
-                known[id] == *hash && texts.get(places[id]) == key.as_ref()
+                known[id] == *hash && arena.get(places[id]) == key.as_ref()
             };
             let id = match self.ids.entry(*hash, same, |id| known[*id as usize]) {
                 Entry::Occupied(entry) => *entry.get(),
                 Entry::Vacant(entry) => {
                     let id = self.free.pop().unwrap_or(known.len() as u32);
                     entry.insert(id);
-                    let place = self.texts.push(key.as_ref());
+                    let place = self.arena.push(key.as_ref());
                     if id as usize == self.hashes.len() {
                         self.hashes.push(*hash);
                         self.places.push(place);
@@ -141,8 +141,8 @@ impl GroupTable {
         let Some(converter) = &self.converter else { return Ok(Vec::new()) };
         let parser = converter.parser();
         // A separate loop lets the CPU overlap the cache misses.
-        let places: Vec<Place> = ids.iter().map(|id| self.places[*id as usize]).collect();
-        let rows = places.into_iter().map(|place| parser.parse(self.texts.get(place)));
+        let places: Vec<ArenaRef> = ids.iter().map(|id| self.places[*id as usize]).collect();
+        let rows = places.into_iter().map(|place| parser.parse(self.arena.get(place)));
         converter
             .convert_rows(rows)
             .map_err(|error| Error::compute("decode the keys of groups", error))
@@ -174,24 +174,24 @@ impl GroupTable {
             entry.remove();
             self.free.push(id);
             self.gaps_bytes += std::mem::take(&mut self.places[id as usize]).length();
-            if self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.texts.len_bytes() / 2 {
-                self.close_gaps();
+            if self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.arena.len_bytes() / 2 {
+                self.compact();
             }
         }
     }
 
-    fn close_gaps(&mut self) {
-        let mut texts = Texts::default();
+    fn compact(&mut self) {
+        let mut arena = ByteArena::default();
         for id in 0..self.places.len() {
-            self.places[id] = texts.push(self.texts.get(self.places[id]));
+            self.places[id] = arena.push(self.arena.get(self.places[id]));
         }
-        self.texts = texts;
+        self.arena = arena;
         self.gaps_bytes = 0;
     }
 
     /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.texts.memory_bytes()
+        self.arena.memory_bytes()
             + self.hashes.memory_bytes()
             + self.places.memory_bytes()
             + self.free.capacity() * size_of::<u32>()

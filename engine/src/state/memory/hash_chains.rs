@@ -3,7 +3,7 @@
 use hashbrown::hash_table::Entry;
 
 use super::pages::Pages;
-use super::partitioned_table::PartedTable;
+use super::partitioned_table::PartitionedTable;
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
@@ -11,9 +11,9 @@ const NONE: u32 = u32::MAX;
 /// Finds row numbers by hash. Those with the same hash form a doubly linked list, so removal takes
 /// constant time however long the chain is.
 #[derive(Debug, Default)]
-pub(crate) struct Chains {
+pub(crate) struct HashChains {
     /// The first number of each hash.
-    heads: PartedTable<u32>,
+    heads: PartitionedTable<u32>,
     /// By number.
     links: Pages<Link>,
 }
@@ -25,7 +25,7 @@ struct Link {
     after: u32,
 }
 
-impl Chains {
+impl HashChains {
     /// Inserts a number that is not yet present.
     pub(crate) fn insert(&mut self, number: u32, hash: u64) {
         let Self { heads, links } = self;
@@ -83,9 +83,9 @@ mod tests {
 
     #[test]
     fn numbers_are_found_by_their_hash_until_they_are_taken_out() {
-        let mut chains = Chains::default();
+        let mut chains = HashChains::default();
         let hash = |number: u32| u64::from(number % 7).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let found = |chains: &Chains, class: u32| {
+        let found = |chains: &HashChains, class: u32| {
             let mut found = Vec::new();
             chains.find(hash(class), |number| found.push(number));
             found.sort_unstable();

@@ -87,44 +87,44 @@ impl<T> IndexMut<usize> for Pages<T> {
 
 /// An append-only arena of byte strings.
 #[derive(Debug, Default)]
-pub(crate) struct Texts {
+pub(crate) struct ByteArena {
     pages: Vec<Vec<u8>>,
 }
 
 /// The location of a byte string in its arena.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Place {
+pub(crate) struct ArenaRef {
     page: u32,
     start: u32,
     length: u32,
 }
 
-impl Place {
+impl ArenaRef {
     /// Returns the length in bytes.
     pub(crate) fn length(self) -> usize {
         self.length as usize
     }
 }
 
-impl Texts {
+impl ByteArena {
     /// Appends a byte string of less than 4 GiB.
-    pub(crate) fn push(&mut self, text: &[u8]) -> Place {
-        let has_room = |page: &Vec<u8>| page.is_empty() || page.len() + text.len() <= PAGE_BYTES;
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> ArenaRef {
+        let has_room = |page: &Vec<u8>| page.is_empty() || page.len() + bytes.len() <= PAGE_BYTES;
         if !self.pages.last().is_some_and(has_room) {
             // Only the first page grows gradually.
-            let capacity = if self.pages.is_empty() { 0 } else { PAGE_BYTES.max(text.len()) };
+            let capacity = if self.pages.is_empty() { 0 } else { PAGE_BYTES.max(bytes.len()) };
             self.pages.push(Vec::with_capacity(capacity));
         }
         let index = self.pages.len() - 1;
         let page = &mut self.pages[index];
         let start = page.len() as u32;
-        page.extend_from_slice(text);
-        Place { page: index as u32, start, length: text.len() as u32 }
+        page.extend_from_slice(bytes);
+        ArenaRef { page: index as u32, start, length: bytes.len() as u32 }
     }
 
     /// Returns the byte string at `place`.
     #[inline]
-    pub(crate) fn get(&self, place: Place) -> &[u8] {
+    pub(crate) fn get(&self, place: ArenaRef) -> &[u8] {
         let start = place.start as usize;
         &self.pages[place.page as usize][start..start + place.length as usize]
     }
@@ -164,20 +164,21 @@ mod tests {
         let mut numbers = Pages::default();
         numbers.grow(10, || 0_u64);
         assert!(numbers.memory_bytes() < 200, "{}", numbers.memory_bytes());
-        let mut texts = Texts::default();
-        texts.push(b"a key");
-        assert!(texts.memory_bytes() < 100, "{}", texts.memory_bytes());
+        let mut arena = ByteArena::default();
+        arena.push(b"a key");
+        assert!(arena.memory_bytes() < 100, "{}", arena.memory_bytes());
     }
 
     #[test]
     fn texts_of_any_length_are_found_again() {
-        let mut texts = Texts::default();
+        let mut arena = ByteArena::default();
         let lengths = [0, 5, PAGE_BYTES - 5, 1, 3 * PAGE_BYTES, 7, PAGE_BYTES, 0, 9];
-        let text = |index: usize| vec![index as u8; lengths[index]];
-        let places: Vec<Place> = (0..lengths.len()).map(|index| texts.push(&text(index))).collect();
+        let bytes = |index: usize| vec![index as u8; lengths[index]];
+        let places: Vec<ArenaRef> =
+            (0..lengths.len()).map(|index| arena.push(&bytes(index))).collect();
         for (index, place) in places.into_iter().enumerate() {
-            assert!(texts.get(place) == text(index), "text {index}");
+            assert!(arena.get(place) == bytes(index), "text {index}");
         }
-        assert_eq!(texts.len_bytes(), lengths.iter().sum::<usize>());
+        assert_eq!(arena.len_bytes(), lengths.iter().sum::<usize>());
     }
 }

@@ -13,17 +13,17 @@ const PART_SHIFT: u32 = 32;
 /// A hash table split into partitions that resize independently. A single large table would need
 /// three times its size while it doubles.
 #[derive(Debug)]
-pub(crate) struct PartedTable<T> {
+pub(crate) struct PartitionedTable<T> {
     parts: Vec<HashTable<T>>,
 }
 
-impl<T> Default for PartedTable<T> {
+impl<T> Default for PartitionedTable<T> {
     fn default() -> Self {
         Self { parts: vec![HashTable::new()] }
     }
 }
 
-impl<T> PartedTable<T> {
+impl<T> PartitionedTable<T> {
     /// See [`HashTable::entry`].
     pub(crate) fn entry(
         &mut self,
@@ -104,7 +104,7 @@ mod tests {
         number.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31)
     }
 
-    fn insert(table: &mut PartedTable<u64>, number: u64) -> bool {
+    fn insert(table: &mut PartitionedTable<u64>, number: u64) -> bool {
         match table.entry(hash_of(number), |other| *other == number, |other| hash_of(*other)) {
             Entry::Occupied(_) => false,
             Entry::Vacant(place) => {
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn entries_are_found_however_many_there_are() {
-        let mut table = PartedTable::default();
+        let mut table = PartitionedTable::default();
         let count = 3 * WHOLE_ENTRIES_MAX as u64;
         assert!((0..count).all(|number| insert(&mut table, number)));
         assert!((0..count).all(|number| !insert(&mut table, number)));
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn a_large_table_grows_in_small_steps() {
-        let mut table = PartedTable::default();
+        let mut table = PartitionedTable::default();
         for number in 0..4 * WHOLE_ENTRIES_MAX as u64 {
             let before = table.memory_bytes();
             insert(&mut table, number);

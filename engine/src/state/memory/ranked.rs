@@ -1,6 +1,6 @@
 //! Sorted multisets of rows, encoded as byte strings that compare like the rows.
 
-use super::pages::{Place, Texts};
+use super::pages::{ArenaRef, ByteArena};
 
 /// A sorted run with more rows than this is split.
 const RUN_ROWS_MAX: usize = 512;
@@ -10,7 +10,7 @@ const GAPS_BYTES_MIN: usize = 1 << 20;
 /// A distinct row and its multiplicity.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RankedRow {
-    pub(crate) place: Place,
+    pub(crate) place: ArenaRef,
     /// Insertions minus retractions; negative if a retraction arrived before its insertion.
     pub(crate) copies: i32,
 }
@@ -18,19 +18,19 @@ pub(crate) struct RankedRow {
 /// The arena for the encoded rows of all groups.
 #[derive(Debug, Default)]
 pub(crate) struct RowBytes {
-    texts: Texts,
+    arena: ByteArena,
     gaps_bytes: usize,
 }
 
 impl RowBytes {
     /// Returns the bytes of a row.
     #[inline]
-    pub(crate) fn get(&self, place: Place) -> &[u8] {
-        self.texts.get(place)
+    pub(crate) fn get(&self, place: ArenaRef) -> &[u8] {
+        self.arena.get(place)
     }
 
     fn put(&mut self, row: &[u8], copies: i32) -> RankedRow {
-        RankedRow { place: self.texts.push(row), copies }
+        RankedRow { place: self.arena.push(row), copies }
     }
 
     /// Marks the bytes of a group's rows as garbage.
@@ -41,28 +41,28 @@ impl RowBytes {
         });
     }
 
-    /// Returns whether most bytes are garbage. They stay readable until [`closed`](Self::closed).
+    /// Returns whether most bytes are garbage. They stay readable until [`compacted`](Self::compacted).
     pub(crate) fn has_gaps(&self) -> bool {
-        self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.texts.len_bytes() / 2
+        self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.arena.len_bytes() / 2
     }
 
     /// Returns a new arena with only the rows of `groups`, and updates their locations.
-    pub(crate) fn closed<'a>(&self, groups: impl Iterator<Item = &'a mut RankedRows>) -> Self {
-        let mut closed = Self::default();
+    pub(crate) fn compacted<'a>(&self, groups: impl Iterator<Item = &'a mut RankedRows>) -> Self {
+        let mut compacted = Self::default();
         for group in groups {
             let rows: &mut dyn Iterator<Item = &mut RankedRow> = match group {
                 RankedRows::None => continue,
                 RankedRows::One(row) => &mut std::iter::once(row),
                 RankedRows::Many(many) => &mut many.runs.iter_mut().flatten(),
             };
-            rows.for_each(|row| row.place = closed.texts.push(self.get(row.place)));
+            rows.for_each(|row| row.place = compacted.arena.push(self.get(row.place)));
         }
-        closed
+        compacted
     }
 
     /// Returns the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.texts.memory_bytes()
+        self.arena.memory_bytes()
     }
 }
 
@@ -131,7 +131,7 @@ impl RankedRows {
     }
 
     /// Adds `copies`, which may be negative, to the multiplicity of `row` and returns the result.
-    /// Its bytes stay readable until the arena is [compacted](RowBytes::closed).
+    /// Its bytes stay readable until the arena is [compacted](RowBytes::compacted).
     pub(crate) fn add(&mut self, bytes: &mut RowBytes, row: &[u8], copies: i32) -> RankedRow {
         match self {
             Self::None => {
@@ -308,7 +308,7 @@ mod tests {
                 model.insert(row, known + copies);
             }
             if bytes.has_gaps() {
-                bytes = bytes.closed([&mut rows].into_iter());
+                bytes = bytes.compacted([&mut rows].into_iter());
             }
         }
         let mut found = Vec::new();

@@ -9,7 +9,7 @@ use crate::batch::record_batch;
 use crate::{Error, Result};
 
 /// Creates a batch whose columns have generated names.
-pub(crate) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
+pub(crate) fn unnamed_batch(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
     let fields: Vec<_> = columns
         .iter()
         .enumerate()
@@ -20,7 +20,7 @@ pub(crate) fn part(columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
 }
 
 /// Returns column `index` of a state table, which must be `Int64`.
-pub(crate) fn numbers(rows: &RecordBatch, index: usize) -> Result<Int64Array> {
+pub(crate) fn int64_column(rows: &RecordBatch, index: usize) -> Result<Int64Array> {
     let found = rows.columns().get(index).cloned();
     found
         .filter(|column| column.data_type() == &DataType::Int64)

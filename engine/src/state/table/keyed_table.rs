@@ -129,8 +129,8 @@ impl KeyedTable {
     /// Begins a snapshot: writes tombstones, and returns the keys that are to be
     /// [saved](Self::save).
     pub(crate) fn take_changes(&mut self, writer: &mut StateWriter) -> Result<Vec<u32>> {
-        let (void, mut ids) = self.changed.take(self.keys.id_bound());
-        writer.tombstones(self.name, self.version, &void)?;
+        let (deleted, mut ids) = self.changed.take(self.keys.id_bound());
+        writer.tombstones(self.name, self.version, &deleted)?;
         ids.retain(|id| self.keys.is_live(*id));
         Ok(ids)
     }

@@ -15,7 +15,7 @@ use crate::state::StateWriter;
 /// need no tombstone. A list that survives gets a slot, and later snapshots write only appended
 /// items.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) enum Saved {
+pub(crate) enum ListProgress {
     #[default]
     Nothing,
     InFull,
@@ -25,7 +25,7 @@ pub(crate) enum Saved {
     },
 }
 
-impl Saved {
+impl ListProgress {
     /// Returns the range of items that the current snapshot must write.
     pub(crate) fn take_unsaved(&mut self, length: usize) -> Range<usize> {
         match self {
@@ -37,7 +37,7 @@ impl Saved {
 
 /// Writes a set of append-only lists as one state table. The owner stores the items.
 #[derive(Debug)]
-pub(crate) struct Lists {
+pub(crate) struct AppendLists {
     name: &'static str,
     version: u16,
     /// The slots of the last snapshot, ascending.
@@ -45,7 +45,7 @@ pub(crate) struct Lists {
     next_slot: u64,
 }
 
-impl Lists {
+impl AppendLists {
     pub(crate) fn new(name: &'static str, version: u16) -> Self {
         Self { name, version, slots: Vec::new(), next_slot: 0 }
     }
@@ -53,41 +53,41 @@ impl Lists {
     /// Begins a snapshot of `lists`, and writes tombstones for those that no longer exist.
     pub(crate) fn begin<'a>(
         &mut self,
-        lists: impl Iterator<Item = &'a mut Saved>,
+        lists: impl Iterator<Item = &'a mut ListProgress>,
         writer: &mut StateWriter,
     ) -> Result<()> {
         let before = std::mem::take(&mut self.slots);
         for saved in lists {
             match saved {
-                Saved::Nothing => *saved = Saved::InFull,
-                Saved::InFull => {
-                    *saved = Saved::Deltas { slot: self.next_slot, items: 0 };
+                ListProgress::Nothing => *saved = ListProgress::InFull,
+                ListProgress::InFull => {
+                    *saved = ListProgress::Deltas { slot: self.next_slot, items: 0 };
                     self.slots.push(self.next_slot);
                     self.next_slot += 1;
                 }
-                Saved::Deltas { slot, .. } => self.slots.push(*slot),
+                ListProgress::Deltas { slot, .. } => self.slots.push(*slot),
             }
         }
         self.slots.sort_unstable();
-        let mut void = SlotSet::default();
+        let mut deleted = SlotSet::default();
         for slot in before.into_iter().filter(|slot| self.slots.binary_search(slot).is_err()) {
-            void.push(slot..slot + 1);
+            deleted.push(slot..slot + 1);
         }
-        writer.tombstones(self.name, self.version, &void)
+        writer.tombstones(self.name, self.version, &deleted)
     }
 
-    /// Writes the [unsaved](Saved::take_unsaved) rows of a list. Without key groups, every subtask
+    /// Writes the [unsaved](ListProgress::take_unsaved) rows of a list. Without key groups, every subtask
     /// receives them on restore.
     pub(crate) fn write(
         &self,
-        saved: Saved,
+        saved: ListProgress,
         rows: RecordBatch,
         key_groups: Option<Vec<u16>>,
         writer: &mut StateWriter,
     ) -> Result<()> {
         let slots = match saved {
-            Saved::Deltas { slot, .. } => Some(vec![slot; rows.num_rows()]),
-            Saved::Nothing | Saved::InFull => None,
+            ListProgress::Deltas { slot, .. } => Some(vec![slot; rows.num_rows()]),
+            ListProgress::Nothing | ListProgress::InFull => None,
         };
         writer.rows(self.name, self.version, rows, key_groups, slots)
     }
@@ -104,9 +104,9 @@ mod tests {
     use super::*;
     use crate::state::{StateKind, StateReader, StateTable};
 
-    type Model = BTreeMap<u8, (Saved, Vec<u8>)>;
+    type Model = BTreeMap<u8, (ListProgress, Vec<u8>)>;
 
-    fn snapshot(lists: &mut Lists, model: &mut Model) -> Vec<StateTable> {
+    fn snapshot(lists: &mut AppendLists, model: &mut Model) -> Vec<StateTable> {
         let mut writer = StateWriter::new(0, None);
         lists.begin(model.values_mut().map(|(saved, _)| saved), &mut writer).unwrap();
         for (saved, items) in model.values_mut() {
@@ -122,7 +122,7 @@ mod tests {
 
     fn check(steps: Vec<(u8, u8)>) {
         let (mut lists, mut model, mut chain) =
-            (Lists::new("t", 1), Model::new(), Vec::<StateTable>::new());
+            (AppendLists::new("t", 1), Model::new(), Vec::<StateTable>::new());
         let mut written = 0;
         for (item, (list, step)) in (0..).zip(steps) {
             match step {

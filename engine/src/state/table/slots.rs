@@ -106,17 +106,17 @@ impl ChangedSlots {
         let present = self.first..self.first + bound as u64;
         let saved = std::mem::replace(&mut self.saved, present.clone());
         let marks = std::mem::replace(&mut self.marks, vec![0; bound.div_ceil(64)]);
-        let (mut void, mut ids) = (SlotSet::default(), Vec::new());
+        let (mut deleted, mut ids) = (SlotSet::default(), Vec::new());
         let id = |slot: u64| (slot - present.start) as u32;
-        void.push(saved.start..present.start.min(saved.end));
+        deleted.push(saved.start..present.start.min(saved.end));
         for slot in ones(&marks).map(|bit| saved.start + bit).filter(|slot| present.contains(slot))
         {
-            void.push(slot..slot + 1);
+            deleted.push(slot..slot + 1);
             ids.push(id(slot));
         }
-        void.push(present.end..saved.end);
+        deleted.push(present.end..saved.end);
         ids.extend((saved.end.max(present.start)..present.end).map(id));
-        (void, ids)
+        (deleted, ids)
     }
 }
 
@@ -126,7 +126,7 @@ pub(crate) struct RowSlots {
     next: u64,
     /// The first slot that the last snapshot did not have.
     unsaved: u64,
-    void: Vec<Range<u64>>,
+    deleted: Vec<Range<u64>>,
 }
 
 impl RowSlots {
@@ -141,14 +141,14 @@ impl RowSlots {
     #[inline]
     pub(crate) fn release(&mut self, slots: Range<u64>) {
         if slots.start < self.unsaved {
-            self.void.push(slots);
+            self.deleted.push(slots);
         }
     }
 
     /// Returns the slots that need tombstones, and the first slot that must be written.
     pub(crate) fn take(&mut self) -> (SlotSet, u64) {
         (
-            SlotSet::of(std::mem::take(&mut self.void)),
+            SlotSet::of(std::mem::take(&mut self.deleted)),
             std::mem::replace(&mut self.unsaved, self.next),
         )
     }

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
 
-use super::columns::numbers;
-use super::columns::part;
+use super::columns::{int64_column, unnamed_batch};
 use crate::hash::key_group;
 use crate::state::{StateReader, StateWriter};
 use crate::time::TimestampMs;
@@ -27,7 +26,7 @@ const VERSION: u16 = 2;
 /// State: the list `passed`, version 2. Columns: the watermark, then the start and end of a range
 /// of key groups.
 #[derive(Debug)]
-pub(crate) struct Passed {
+pub(crate) struct KeyGroupWatermarks {
     all: TimestampMs,
     /// The key groups whose watermark is above `all`.
     ahead: BTreeMap<u16, TimestampMs>,
@@ -35,30 +34,30 @@ pub(crate) struct Passed {
     key_group_count: u16,
 }
 
-impl Passed {
+impl KeyGroupWatermarks {
     /// Starts with the minimum watermark for `key_groups`.
     pub(crate) fn new(key_groups: Range<u16>, key_group_count: u16) -> Self {
         Self { all: TimestampMs::MIN, ahead: BTreeMap::new(), own: key_groups, key_group_count }
     }
 
     /// Returns the minimum over all key groups.
-    pub(crate) fn for_all(&self) -> TimestampMs {
+    pub(crate) fn minimum(&self) -> TimestampMs {
         self.all
     }
 
     /// Returns the maximum over all key groups.
-    pub(crate) fn for_some(&self) -> TimestampMs {
+    pub(crate) fn maximum(&self) -> TimestampMs {
         self.ahead.values().copied().max().unwrap_or(self.all)
     }
 
     /// Returns whether all key groups have the same watermark.
-    pub(crate) fn is_even(&self) -> bool {
+    pub(crate) fn is_uniform(&self) -> bool {
         self.ahead.is_empty()
     }
 
     /// Returns the watermark of the key group of `hash`.
     pub(crate) fn for_hash(&self, hash: u64) -> TimestampMs {
-        if self.is_even() {
+        if self.is_uniform() {
             return self.all;
         }
         let group = key_group(hash, self.key_group_count);
@@ -89,14 +88,15 @@ impl Passed {
             column(|(range, _)| i64::from(range.start)),
             column(|(range, _)| i64::from(range.end)),
         ];
-        writer.list(NAME, VERSION, part(columns, ranges.len())?)
+        writer.list(NAME, VERSION, unnamed_batch(columns, ranges.len())?)
     }
 
     /// Restores the watermarks of the key groups that the subtask now owns.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<()> {
         let mut by_group: BTreeMap<u16, TimestampMs> = BTreeMap::new();
         for rows in state.list(NAME, VERSION)? {
-            let [passed, first, end] = [numbers(&rows, 0)?, numbers(&rows, 1)?, numbers(&rows, 2)?];
+            let [passed, first, end] =
+                [int64_column(&rows, 0)?, int64_column(&rows, 1)?, int64_column(&rows, 2)?];
             for (row, passed) in passed.values().iter().enumerate() {
                 let [first, end] = [group(first.value(row))?, group(end.value(row))?];
                 for group in first.max(self.own.start)..end.min(self.own.end) {
@@ -131,16 +131,21 @@ mod tests {
         let mut writer = StateWriter::default();
         for (subtask, time) in [first, second].into_iter().enumerate() {
             let context = context(subtask, 2);
-            let mut passed = Passed::new(context.key_groups, context.key_group_count);
+            let mut passed = KeyGroupWatermarks::new(context.key_groups, context.key_group_count);
             passed.advance(time);
             passed.write(&mut writer).unwrap();
         }
         writer.finish().0
     }
 
-    fn restored(subtask: usize, parallelism: usize, state: &[crate::state::StateTable]) -> Passed {
+    fn restored(
+        subtask: usize,
+        parallelism: usize,
+        state: &[crate::state::StateTable],
+    ) -> KeyGroupWatermarks {
         let context = context(subtask, parallelism);
-        let mut passed = Passed::new(context.key_groups.clone(), context.key_group_count);
+        let mut passed =
+            KeyGroupWatermarks::new(context.key_groups.clone(), context.key_group_count);
         passed.restore(&StateReader::new(state.to_vec(), context.key_groups)).unwrap();
         passed
     }
@@ -148,12 +153,12 @@ mod tests {
     #[test]
     fn each_key_group_keeps_what_had_passed_for_it_until_all_have_caught_up() {
         let mut merged = restored(0, 1, &state(4, 10));
-        assert_eq!((merged.for_all(), merged.for_some()), (4, 10));
+        assert_eq!((merged.minimum(), merged.maximum()), (4, 10));
         assert_eq!(merged.ahead.keys().copied().collect::<Vec<_>>(), (8..16).collect::<Vec<_>>());
         merged.advance(2);
-        assert_eq!((merged.for_all(), merged.for_some()), (4, 10), "time does not go back");
+        assert_eq!((merged.minimum(), merged.maximum()), (4, 10), "time does not go back");
         merged.advance(10);
-        assert!(merged.is_even());
+        assert!(merged.is_uniform());
     }
 
     #[test]
@@ -165,7 +170,7 @@ mod tests {
         assert_eq!(tables[0].rows.num_rows(), 2, "one row for each range of key groups");
         let all: Vec<_> = (0..4)
             .map(|subtask| restored(subtask, 4, &tables))
-            .map(|passed| (passed.for_all(), passed.is_even()))
+            .map(|passed| (passed.minimum(), passed.is_uniform()))
             .collect();
         assert_eq!(all, [(4, true), (4, true), (10, true), (10, true)]);
     }

@@ -8,7 +8,7 @@ use super::Meter;
 use crate::batch::Batch;
 use crate::function;
 use crate::graph::OperatorNode;
-use crate::memory::{Holding, MemoryBudget};
+use crate::memory::{MemoryBudget, MemoryUsage};
 use crate::migration::Upgrader;
 use crate::operator::{self, Operator, OperatorContext, Output};
 use crate::state::{Counts, StateReader, StateTable, StateWriter, TaskSnapshot};
@@ -138,9 +138,9 @@ impl Chain {
     pub(crate) fn pull(&mut self) -> Result<Option<Emitted>> {
         loop {
             let emitted = match self.links.iter().rposition(|link| !link.output.is_empty()) {
-                Some(index) => self.hand_on(index)?,
+                Some(index) => self.forward(index)?,
                 None => match self.rest.take() {
-                    Some((step, index)) => self.tell(step, index)?,
+                    Some((step, index)) => self.deliver(step, index)?,
                     None => return Ok(None),
                 },
             };
@@ -164,19 +164,19 @@ impl Chain {
 
     /// Forwards one pending batch of an operator to the next, or resumes the operator if it has
     /// none.
-    fn hand_on(&mut self, index: usize) -> Result<Option<Emitted>> {
+    fn forward(&mut self, index: usize) -> Result<Option<Emitted>> {
         let Link { operator, output, meter, .. } = &mut self.links[index];
         let Some(batch) = output.drain().next() else {
             output.take_pause();
-            meter.time(|| function::at(self.now, || operator.resume(output)))?;
+            meter.time(|| function::with_current_time(self.now, || operator.resume(output)))?;
             return Ok(Some(Emitted::Pause));
         };
         meter.output.count(&batch);
-        self.tell(Step::Rows(0, batch), index + 1)
+        self.deliver(Step::Rows(0, batch), index + 1)
     }
 
     /// Delivers a step to an operator. After the last operator, it becomes the chain's output.
-    fn tell(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
+    fn deliver(&mut self, step: Step, index: usize) -> Result<Option<Emitted>> {
         let Some(link) = self.links.get_mut(index) else {
             return Ok(match step {
                 Step::Rows(_, batch) => Some(Emitted::Rows(batch)),
@@ -184,7 +184,8 @@ impl Chain {
                 Step::Timers | Step::Flush | Step::PortEnded(_) | Step::Ended => None,
             });
         };
-        if let Some(next) = function::at(self.now, || link.tell(step, self.now))? {
+        if let Some(next) = function::with_current_time(self.now, || link.deliver(step, self.now))?
+        {
             self.rest = Some((next, index + 1));
         }
         Ok(None)
@@ -223,7 +224,7 @@ impl Chain {
     }
 
     /// Returns the memory of each operator, and updates its meter.
-    pub(crate) fn memory(&self) -> impl Iterator<Item = Holding> {
+    pub(crate) fn memory(&self) -> impl Iterator<Item = MemoryUsage> {
         self.links.iter().map(|link| {
             let bytes = link.operator.memory_bytes();
             link.meter.state_bytes.store(bytes as u64, Relaxed);
@@ -242,7 +243,7 @@ impl Chain {
 impl Link {
     /// Delivers a step to the operator. Returns the step for the next operator, which follows the
     /// emitted rows.
-    fn tell(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
+    fn deliver(&mut self, step: Step, now: TimestampMs) -> Result<Option<Step>> {
         let Self { operator, output, meter, .. } = self;
         match step {
             Step::Rows(port, batch) => {

@@ -35,7 +35,7 @@ pub(crate) struct EdgeWriter {
 
 struct Receiver {
     sender: Sender,
-    gather: Gather,
+    buffer: Coalescer,
     /// When the oldest unsent row or watermark was buffered.
     waiting_since: Option<Instant>,
     /// A watermark and the number of rows that have to be sent before it.
@@ -61,7 +61,7 @@ impl EdgeWriter {
             .into_iter()
             .map(|sender| Receiver {
                 sender,
-                gather: Gather::new(&edge.schema, edge.changelog, hashed),
+                buffer: Coalescer::new(&edge.schema, edge.changelog, hashed),
                 waiting_since: None,
                 marked: None,
                 latest: None,
@@ -159,7 +159,7 @@ impl EdgeWriter {
     /// receiver counts.
     pub(crate) fn memory_bytes(&self) -> usize {
         let bytes =
-            |receiver: &Receiver| receiver.gather.bytes_waiting + receiver.sender.leaving_bytes();
+            |receiver: &Receiver| receiver.buffer.bytes_waiting + receiver.sender.leaving_bytes();
         self.receivers.iter().map(bytes).sum()
     }
 
@@ -180,9 +180,9 @@ impl EdgeWriter {
                 all if all == batch.num_rows() => batch.clone(),
                 _ => batch.take(&UInt32Array::from(indices.clone()))?,
             };
-            if !receiver.gather.hashed.is_empty() {
+            if !receiver.buffer.hashed.is_empty() {
                 let hashes: Vec<_> = indices.iter().map(|row| self.hashes[*row as usize]).collect();
-                part = part.with_hashes(&receiver.gather.hashed, hashes.into());
+                part = part.with_hashes(&receiver.buffer.hashed, hashes.into());
             }
             receiver.push(part, now)?;
         }
@@ -223,24 +223,24 @@ impl Control {
 impl Receiver {
     fn push(&mut self, batch: Batch, now: Instant) -> Result<()> {
         self.waiting_since.get_or_insert(now);
-        self.gather.push(batch)
+        self.buffer.push(batch)
     }
 
     fn watermark(&mut self, watermark: Watermark, now: Instant) {
         self.waiting_since.get_or_insert(now);
         match self.marked {
-            None => self.marked = Some((watermark, self.gather.waiting_rows())),
+            None => self.marked = Some((watermark, self.buffer.waiting_rows())),
             Some(_) => self.latest = Some(watermark),
         }
     }
 
     /// Sends the batches that are full, and the watermark once what came before it has gone.
     async fn send_completed(&mut self) -> Result<()> {
-        while let Some(batch) = self.gather.next_completed()? {
+        while let Some(batch) = self.buffer.next_completed()? {
             self.send_batch(batch).await?;
         }
         self.send_reached_watermark().await?;
-        if self.gather.waiting_rows() == 0 && self.marked.is_none() {
+        if self.buffer.waiting_rows() == 0 && self.marked.is_none() {
             self.waiting_since = None;
         }
         Ok(())
@@ -258,20 +258,20 @@ impl Receiver {
     async fn send_reached_watermark(&mut self) -> Result<()> {
         while let Some((watermark, 0)) = self.marked {
             self.sender.send(Message::Watermark(watermark)).await?;
-            self.marked = self.latest.take().map(|latest| (latest, self.gather.waiting_rows()));
+            self.marked = self.latest.take().map(|latest| (latest, self.buffer.waiting_rows()));
         }
         Ok(())
     }
 
     async fn flush(&mut self) -> Result<()> {
-        self.gather.finish()?;
+        self.buffer.finish()?;
         self.send_completed().await
     }
 }
 
 /// Coalesces the rows for one receiver into batches of the target size.
-struct Gather {
-    coalescer: BatchCoalescer,
+struct Coalescer {
+    batches: BatchCoalescer,
     weighted: bool,
     /// The columns whose hashes go with the rows, if any.
     hashed: Vec<usize>,
@@ -280,7 +280,7 @@ struct Gather {
     schema: SchemaRef,
 }
 
-impl Gather {
+impl Coalescer {
     fn new(schema: &SchemaRef, changelog: ChangelogMode, hashed: &[usize]) -> Self {
         let weighted = changelog == ChangelogMode::Retract;
         let mut fields = schema.fields().to_vec();
@@ -290,11 +290,11 @@ impl Gather {
         if !hashed.is_empty() {
             fields.push(Arc::new(Field::new("__hash", DataType::UInt64, false)));
         }
-        let coalescer = BatchCoalescer::new(Arc::new(Schema::new(fields)), TARGET_BATCH_ROWS)
+        let batches = BatchCoalescer::new(Arc::new(Schema::new(fields)), TARGET_BATCH_ROWS)
             .with_biggest_coalesce_batch_size(Some(LARGE_BATCH_ROWS));
         let schema = Arc::clone(schema);
         Self {
-            coalescer,
+            batches,
             weighted,
             hashed: hashed.to_vec(),
             rows_waiting: 0,
@@ -319,18 +319,18 @@ impl Gather {
             return Err(Error::Internal("weights on an append-only edge".to_owned()));
         }
         columns.extend(hashes.map(|hashes| Arc::new(hashes) as ArrayRef));
-        let rows = with_columns(&self.coalescer.schema(), columns, num_rows)?;
+        let rows = with_columns(&self.batches.schema(), columns, num_rows)?;
         self.rows_waiting += num_rows;
         self.bytes_waiting += row_bytes(&rows);
-        self.coalescer.push_batch(rows).map_err(|error| Error::compute("gather rows", error))
+        self.batches.push_batch(rows).map_err(|error| Error::compute("gather rows", error))
     }
 
     fn finish(&mut self) -> Result<()> {
-        self.coalescer.finish_buffered_batch().map_err(|error| Error::compute("gather rows", error))
+        self.batches.finish_buffered_batch().map_err(|error| Error::compute("gather rows", error))
     }
 
     fn next_completed(&mut self) -> Result<Option<Batch>> {
-        let Some(rows) = self.coalescer.next_completed_batch() else { return Ok(None) };
+        let Some(rows) = self.batches.next_completed_batch() else { return Ok(None) };
         let num_rows = rows.num_rows();
         let left = self.rows_waiting - num_rows;
         // An estimate that assumes rows of equal size.
@@ -479,11 +479,11 @@ mod tests {
         let texts: ArrayRef = Arc::new(StringViewArray::from_iter_values(texts));
         let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(0..100));
         let rows = RecordBatch::try_from_iter([("text", texts), ("n", numbers)]).unwrap();
-        let mut gather = Gather::new(&rows.schema(), ChangelogMode::AppendOnly, &[]);
+        let mut buffer = Coalescer::new(&rows.schema(), ChangelogMode::AppendOnly, &[]);
         for row in (0..100).map(|at| rows.slice(at, 1)) {
-            gather.push(Batch::insert(row.clone())).unwrap();
-            gather.finish().unwrap();
-            let sent = gather.next_completed().unwrap().unwrap();
+            buffer.push(Batch::insert(row.clone())).unwrap();
+            buffer.finish().unwrap();
+            let sent = buffer.next_completed().unwrap().unwrap();
             assert_eq!(sent.rows(), &row);
             assert!(held_bytes(sent.rows()) < 200, "{}", held_bytes(sent.rows()));
         }

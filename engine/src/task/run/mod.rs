@@ -10,15 +10,14 @@ use tokio::sync::mpsc;
 use super::chain::{Chain, Emitted, Step};
 use super::exchange::gate::Event;
 use super::exchange::writer::FlushWhen;
-use super::input::{Happening, Inlet, Order, open_inlet};
-use super::output::Outlet;
+use super::input::{Command, LoopEvent, TaskInput, open_input};
+use super::output::TaskOutput;
 use super::source::SourceEvent;
 use super::{Activity, Task, TaskCommand, TaskEvent, TaskMetrics};
 use crate::batch::Batch;
 use crate::hash::key_groups_of;
-use crate::memory::{Holding, MemoryBudget};
-use crate::operator::AT_ONCE;
-use crate::operator::OperatorContext;
+use crate::memory::{MemoryBudget, MemoryUsage};
+use crate::operator::{AT_ONCE, OperatorContext};
 use crate::state::TaskSnapshot;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Error, Result};
@@ -42,8 +41,8 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
     let cancelled = async move {
         loop {
             let order = match commands.recv().await {
-                Some(TaskCommand::Checkpoint(epoch)) => Order::Barrier(epoch),
-                Some(TaskCommand::End) => Order::End,
+                Some(TaskCommand::Checkpoint(epoch)) => Command::Barrier(epoch),
+                Some(TaskCommand::End) => Command::End,
                 Some(TaskCommand::Cancel) | None => break,
             };
             // Sending fails only if the task has ended, which it has reported.
@@ -64,7 +63,7 @@ pub async fn run(mut task: Task, events: mpsc::UnboundedSender<TaskEvent>) {
 
 async fn run_to_end(
     task: Task,
-    mut orders: Orders,
+    mut orders: Commands,
     events: &mpsc::UnboundedSender<TaskEvent>,
 ) -> Result<TaskEvent> {
     let mut running = Running::start(task).await?;
@@ -75,29 +74,29 @@ async fn run_to_end(
             is_satisfied = true;
             let _ = events.send(TaskEvent::Satisfied);
         }
-        let happening = running.wait(&mut orders).await?;
-        match happening {
-            Happening::Order(Order::End) => return running.finish().await,
-            Happening::Order(Order::Barrier(epoch)) => {
+        let event = running.wait(&mut orders).await?;
+        match event {
+            LoopEvent::Command(Command::End) => return running.finish().await,
+            LoopEvent::Command(Command::Barrier(epoch)) => {
                 let snapshot = running.barrier(epoch).await?;
                 // Without a receiver the worker is gone, and commands end as well.
                 let _ = events.send(snapshot);
             }
-            Happening::Input(event) => {
+            LoopEvent::Input(event) => {
                 if let Some(snapshot) = running.input(event).await? {
                     let _ = events.send(snapshot);
                 }
             }
-            Happening::Source(SourceEvent::Ended) => return running.finish().await,
-            Happening::Source(event) => running.source_event(event).await?,
-            Happening::InputEnded => return running.finish().await,
-            Happening::Tick => running.tick().await?,
+            LoopEvent::Source(SourceEvent::Ended) => return running.finish().await,
+            LoopEvent::Source(event) => running.source_event(event).await?,
+            LoopEvent::InputEnded => return running.finish().await,
+            LoopEvent::Tick => running.tick().await?,
         }
-        running.breathe().await?;
+        running.yield_periodically().await?;
     }
 }
 
-type Orders = mpsc::UnboundedReceiver<Order>;
+type Commands = mpsc::UnboundedReceiver<Command>;
 
 /// The wall-clock time for operators, and the monotonic time for timeouts.
 #[derive(Debug, Clone, Copy)]
@@ -107,9 +106,9 @@ struct Now {
 }
 
 struct Running {
-    inlet: Inlet,
+    input: TaskInput,
     chain: Chain,
-    outlet: Outlet,
+    output: TaskOutput,
     clock: ClockRef,
     memory: Arc<MemoryBudget>,
     metrics: Arc<TaskMetrics>,
@@ -122,7 +121,7 @@ struct Running {
     last_epoch: Epoch,
     /// The latest checkpoint whose barrier is known to be coming.
     announced: Epoch,
-    held: Vec<Holding>,
+    usage: Vec<MemoryUsage>,
     /// The size of the input since memory was last accounted.
     unaccounted_bytes: usize,
     events: u32,
@@ -143,12 +142,12 @@ impl Running {
         let clock = Arc::clone(&task.connectors.clock);
         let chain = Chain::build(&stage.chain, &context, &mut task.state, &task.memory)?;
         task.metrics.chain.get_or_init(|| chain.meters());
-        let inlet = open_inlet(&mut task, stage, &context)?;
-        let outlet = Outlet::open(&mut task, stage).await?;
+        let input = open_input(&mut task, stage, &context)?;
+        let output = TaskOutput::open(&mut task, stage).await?;
         Ok(Self {
-            inlet,
+            input,
             chain,
-            outlet,
+            output,
             last_rows_at: clock.instant(),
             clock,
             memory: task.memory,
@@ -159,7 +158,7 @@ impl Running {
             watermark: Watermark::MIN,
             last_epoch: Epoch::default(),
             announced: Epoch::default(),
-            held: Vec::new(),
+            usage: Vec::new(),
             unaccounted_bytes: 0,
             events: 0,
         })
@@ -167,7 +166,7 @@ impl Running {
 
     /// After a restore, emits the source's watermark before the first row.
     async fn resume(&mut self) -> Result<()> {
-        let Inlet::Source(source) = &mut self.inlet else { return Ok(()) };
+        let TaskInput::Source(source) = &mut self.input else { return Ok(()) };
         match source.risen_watermark() {
             Some(watermark) => self.rise(watermark, self.now()).await,
             None => Ok(()),
@@ -176,45 +175,45 @@ impl Running {
 
     /// Waits for the next event. Before it blocks, it flushes to receivers with empty queues and
     /// publishes the counts.
-    async fn wait(&mut self, orders: &mut Orders) -> Result<Happening> {
-        if let Some(happening) = self.poll_once(orders).await? {
-            return Ok(happening);
+    async fn wait(&mut self, orders: &mut Commands) -> Result<LoopEvent> {
+        if let Some(event) = self.poll_once(orders).await? {
+            return Ok(event);
         }
-        self.outlet.flush(FlushWhen::Drained).await?;
+        self.output.flush(FlushWhen::Drained).await?;
         self.count();
         let deadline = self.next_deadline();
         let sleep = self.metrics.times.wait(Activity::Idle, sleep_until(&self.clock, deadline));
         let ports = self.chain.accepted_ports();
         tokio::select! {
             biased;
-            Some(order) = orders.recv(), if self.inlet.is_source() => Ok(Happening::Order(order)),
-            happening = self.inlet.next(ports, &self.metrics.inlet) => happening,
-            () = sleep => Ok(Happening::Tick),
+            Some(order) = orders.recv(), if self.input.is_source() => Ok(LoopEvent::Command(order)),
+            event = self.input.next(ports, &self.metrics.inlet) => event,
+            () = sleep => Ok(LoopEvent::Tick),
         }
     }
 
     /// Returns an event that is ready, without waiting.
-    async fn poll_once(&mut self, orders: &mut Orders) -> Result<Option<Happening>> {
+    async fn poll_once(&mut self, orders: &mut Commands) -> Result<Option<LoopEvent>> {
         let is_due = self.next_deadline().is_some_and(|deadline| deadline <= self.clock.instant());
         let overtakes = self.expects_barrier(orders) && self.chain.next_timer() == Some(AT_ONCE);
         if is_due && !overtakes {
-            return Ok(Some(Happening::Tick));
+            return Ok(Some(LoopEvent::Tick));
         }
         let ports = self.chain.accepted_ports();
         tokio::select! {
             biased;
-            Some(order) = orders.recv(), if self.inlet.is_source() => {
-                Ok(Some(Happening::Order(order)))
+            Some(order) = orders.recv(), if self.input.is_source() => {
+                Ok(Some(LoopEvent::Command(order)))
             }
-            happening = self.inlet.next(ports, &self.metrics.inlet) => happening.map(Some),
-            () = std::future::ready(()) => Ok(is_due.then_some(Happening::Tick)),
+            event = self.input.next(ports, &self.metrics.inlet) => event.map(Some),
+            () = std::future::ready(()) => Ok(is_due.then_some(LoopEvent::Tick)),
         }
     }
 
     /// Returns whether a barrier is on its way through the inputs.
-    fn expects_barrier(&mut self, orders: &mut Orders) -> bool {
-        while !self.inlet.is_source()
-            && let Ok(Order::Barrier(epoch)) = orders.try_recv()
+    fn expects_barrier(&mut self, orders: &mut Commands) -> bool {
+        while !self.input.is_source()
+            && let Ok(Command::Barrier(epoch)) = orders.try_recv()
         {
             self.announced = epoch;
         }
@@ -230,7 +229,7 @@ impl Running {
             let busy = since + BUSY_TIMEOUTS * self.buffer_timeout;
             busy.min(self.last_rows_at + self.buffer_timeout)
         });
-        let send = self.outlet.waiting_since().map(|since| since + self.buffer_timeout);
+        let send = self.output.waiting_since().map(|since| since + self.buffer_timeout);
         let timer = self.chain.next_timer().map(|time| self.clock.instant_at(time.max(0)));
         [timer, flush, send].into_iter().flatten().min()
     }
@@ -247,10 +246,10 @@ impl Running {
             self.dirty_since = None;
             self.step(Step::Flush, now).await?;
             if quiet {
-                self.outlet.show().await?;
+                self.output.show().await?;
             }
         }
-        self.outlet.flush(FlushWhen::WaitingSince(now.instant - self.buffer_timeout)).await
+        self.output.flush(FlushWhen::WaitingSince(now.instant - self.buffer_timeout)).await
     }
 
     /// Flushes and signals idleness. A chain with a processing-time watermark is never idle: its
@@ -260,7 +259,7 @@ impl Running {
             self.step(Step::Timers, now).await?;
         }
         self.step(Step::Flush, now).await?;
-        if self.chain.follows_clock() { Ok(()) } else { self.outlet.idle().await }
+        if self.chain.follows_clock() { Ok(()) } else { self.output.idle().await }
     }
 
     async fn source_event(&mut self, event: SourceEvent) -> Result<()> {
@@ -271,7 +270,7 @@ impl Running {
                     self.rise(watermark, self.now()).await?;
                 }
                 // A source never waits for input, so it flushes to drained receivers here.
-                self.outlet.flush(FlushWhen::Drained).await
+                self.output.flush(FlushWhen::Drained).await
             }
             SourceEvent::NoRows { watermark, idle } => {
                 let now = self.now();
@@ -282,7 +281,7 @@ impl Running {
                     self.idle(now).await?;
                 }
                 // Rows that are all filtered out keep a source as busy as others.
-                self.outlet.flush(FlushWhen::Drained).await
+                self.output.flush(FlushWhen::Drained).await
             }
             SourceEvent::Ended => Ok(()),
         }
@@ -330,13 +329,13 @@ impl Running {
             match emitted {
                 Emitted::Rows(batch) => {
                     meter.input.count(&batch);
-                    meter.time_polls(self.outlet.write(batch, now.instant)).await?;
+                    meter.time_polls(self.output.write(batch, now.instant)).await?;
                 }
                 Emitted::Watermark(watermark) => {
                     meter.watermark_ms.store(watermark.0, Ordering::Relaxed);
-                    self.outlet.watermark(watermark, now.instant).await?;
+                    self.output.watermark(watermark, now.instant).await?;
                 }
-                Emitted::Pause => self.breathe().await?,
+                Emitted::Pause => self.yield_periodically().await?,
             }
         }
         Ok(())
@@ -351,10 +350,10 @@ impl Running {
         let mut snapshot = self.snapshot(epoch)?;
         let elapsed_ms = self.clock.instant().since(flushed).as_millis() as u64;
         tracing::debug!(epoch = epoch.0, elapsed_ms, "took a snapshot");
-        if let Inlet::Gate(gate) = &self.inlet {
+        if let TaskInput::Gate(gate) = &self.input {
             snapshot.alignment = gate.alignment();
         }
-        let committables = self.outlet.barrier(epoch).await?;
+        let committables = self.output.barrier(epoch).await?;
         self.account()?;
         self.count();
         snapshot.counts = self.metrics.counts();
@@ -367,30 +366,30 @@ impl Running {
         if self.watermark < Watermark::MAX {
             self.rise(Watermark::MAX, now).await?;
         }
-        if self.inlet.is_source() {
+        if self.input.is_source() {
             self.step(Step::PortEnded(0), now).await?;
         }
         self.step(Step::Ended, now).await?;
         self.step(Step::Flush, now).await?;
         let epoch = Epoch(self.last_epoch.0 + 1);
         let mut snapshot = self.snapshot(epoch)?;
-        let committables = self.outlet.end(epoch).await?;
+        let committables = self.output.end(epoch).await?;
         self.count();
         snapshot.counts = self.metrics.counts();
-        self.memory.change(&std::mem::take(&mut self.held), &[])?;
+        self.memory.change(&std::mem::take(&mut self.usage), &[])?;
         Ok(TaskEvent::Finished { snapshot, committables })
     }
 
     fn snapshot(&mut self, epoch: Epoch) -> Result<TaskSnapshot> {
         let mut snapshot = self.chain.snapshot(&self.memory)?;
-        if let Inlet::Source(source) = &mut self.inlet {
+        if let TaskInput::Source(source) = &mut self.input {
             snapshot.splits = source.pass(epoch);
         }
         Ok(snapshot)
     }
 
     /// Accounts for memory and yields to other tasks, every few events.
-    async fn breathe(&mut self) -> Result<()> {
+    async fn yield_periodically(&mut self) -> Result<()> {
         self.events = self.events.wrapping_add(1);
         let is_much = self.unaccounted_bytes > BYTES_PER_ACCOUNT;
         if is_much || self.events.is_multiple_of(EVENTS_PER_ACCOUNT) {
@@ -406,18 +405,18 @@ impl Running {
     fn account(&mut self) -> Result<()> {
         self.count();
         self.unaccounted_bytes = 0;
-        let (inlet, outlet) = (self.inlet.memory(), self.outlet.memory());
-        self.metrics.inlet.state_bytes.store(inlet.1 as u64, Ordering::Relaxed);
-        self.metrics.outlet.state_bytes.store(outlet.1 as u64, Ordering::Relaxed);
-        let mut now = vec![inlet, outlet];
+        let (input, output) = (self.input.memory(), self.output.memory());
+        self.metrics.inlet.state_bytes.store(input.1 as u64, Ordering::Relaxed);
+        self.metrics.outlet.state_bytes.store(output.1 as u64, Ordering::Relaxed);
+        let mut now = vec![input, output];
         now.extend(self.chain.memory());
-        let before = std::mem::replace(&mut self.held, now);
-        self.memory.change(&before, &self.held)
+        let before = std::mem::replace(&mut self.usage, now);
+        self.memory.change(&before, &self.usage)
     }
 
     fn count(&self) {
         self.metrics.note(self.chain.counts());
-        if let Inlet::Source(source) = &self.inlet {
+        if let TaskInput::Source(source) = &self.input {
             self.metrics.skipped_rows.store(source.skipped_rows(), Ordering::Relaxed);
         }
     }

@@ -11,15 +11,13 @@ use datafusion::physical_expr::expressions::{BinaryExpr, col, lit};
 
 use super::*;
 use crate::connector::{ConnectorContext, Split, SplitState};
-use crate::graph::ChangelogJoinSpec;
 use crate::graph::{
-    ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec, Partitioning,
-    SourceSpec, Stage, WatermarkSpec,
+    ChangelogJoinSpec, ChangelogMode, Edge, JobGraph, JobSettings, OperatorNode, OperatorSpec,
+    Partitioning, SourceSpec, Stage, WatermarkSpec,
 };
 use crate::operator::testing;
 use crate::storage::Storage;
-use crate::task::InputChannel;
-use crate::task::{Message, OutputChannels, Receiver, TaskId, TaskSplits, channel};
+use crate::task::{InputChannel, Message, OutputChannels, Receiver, TaskId, TaskSplits, channel};
 use crate::time::{Clock, SimulatedClock};
 use crate::{Attempt, Generation, JobId, OperatorId, StageId};
 

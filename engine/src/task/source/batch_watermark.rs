@@ -4,7 +4,7 @@ use arrow::array::{Array, RecordBatch, TimestampMillisecondArray};
 use arrow::compute::max;
 use arrow::datatypes::{DataType, TimeUnit};
 
-use crate::function::to_coarser;
+use crate::function::floor_cast;
 use crate::graph::WatermarkSpec;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
@@ -18,7 +18,7 @@ pub(crate) fn batch_watermark(spec: &WatermarkSpec, rows: &RecordBatch) -> Resul
         max_ms(values.as_ref())
     } else {
         // Rounds down, also before 1970, so a watermark is never ahead of its rows.
-        let coarser = to_coarser(&values, &DataType::Timestamp(TimeUnit::Millisecond, None))
+        let coarser = floor_cast(&values, &DataType::Timestamp(TimeUnit::Millisecond, None))
             .map_err(|error| Error::compute("compute a watermark", error))?;
         max_ms(coarser.as_ref())
     };

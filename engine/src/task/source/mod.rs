@@ -73,7 +73,7 @@ pub(crate) struct SourceDriver {
     /// The split being read and the pending read. Without a split, a piece is being cut.
     reading: Option<(Option<usize>, BoxFuture<'static, Result<Found>>)>,
     /// Since when the task has not been polling for the next event.
-    unasked_since: Option<Instant>,
+    unpolled_since: Option<Instant>,
 }
 
 /// The outcome of a wait.
@@ -81,9 +81,9 @@ enum Waited {
     /// A read of a split, or the cutting of a piece, has finished.
     Read(Option<usize>, Result<Found>),
     /// There may be new splits, or the pool's watermark may have advanced.
-    Looked,
+    PoolChanged,
     /// The deadline passed.
-    InVain,
+    TimedOut,
 }
 
 enum Found {
@@ -107,11 +107,11 @@ async fn read(
 }
 
 /// A guard that records when the task stops polling the driver.
-struct Asked<'a>(&'a mut SourceDriver);
+struct PollGuard<'a>(&'a mut SourceDriver);
 
-impl Drop for Asked<'_> {
+impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
-        self.0.unasked_since = Some(self.0.clock.instant());
+        self.0.unpolled_since = Some(self.0.clock.instant());
     }
 }
 
@@ -147,7 +147,7 @@ impl SourceDriver {
             said_idle: false,
             skipped_rows: 0,
             reading: None,
-            unasked_since: None,
+            unpolled_since: None,
         }
     }
 
@@ -166,17 +166,17 @@ impl SourceDriver {
     /// # Errors
     /// Errors of the connector or of a computed column.
     pub(crate) async fn next(&mut self) -> Result<SourceEvent> {
-        if let Some(since) = self.unasked_since.take()
+        if let Some(since) = self.unpolled_since.take()
             && let Some((Some(index), _)) = &self.reading
         {
             // The read may have become ready in the meantime, or would have with more polls.
-            let unasked = self.clock.instant().since(since);
-            self.splits.update(*index, |split| split.forget(unasked));
+            let unpolled = self.clock.instant().since(since);
+            self.splits.update(*index, |split| split.forget(unpolled));
         }
-        Asked(self).0.go_on().await
+        PollGuard(self).0.next_event().await
     }
 
-    async fn go_on(&mut self) -> Result<SourceEvent> {
+    async fn next_event(&mut self) -> Result<SourceEvent> {
         loop {
             let now = self.clock.instant();
             while let Some(&(due, index)) = self.splits.index().waiting.first()
@@ -190,9 +190,9 @@ impl SourceDriver {
                 return Ok(SourceEvent::Ended);
             }
             let mut waited = self.wait_until(None).await;
-            if matches!(waited, Waited::InVain) {
+            if matches!(waited, Waited::TimedOut) {
                 // Idleness is checked only now, just after the read was found to be pending.
-                if let Some(event) = self.news() {
+                if let Some(event) = self.idle_event() {
                     return Ok(event);
                 }
                 waited = self.wait_until(Some(self.next_look(now))).await;
@@ -279,10 +279,10 @@ impl SourceDriver {
         let found = tokio::select! {
             biased;
             // First, or splits that always have rows would starve the discovery of new ones.
-            () = look => return Waited::Looked,
-            () = progress => return Waited::Looked,
+            () = look => return Waited::PoolChanged,
+            () = progress => return Waited::PoolChanged,
             found = read => found,
-            () = time => return Waited::InVain,
+            () = time => return Waited::TimedOut,
         };
         self.reading = None;
         Waited::Read(index, found)
@@ -346,7 +346,7 @@ impl SourceDriver {
     }
 
     /// Returns the event, if any, caused by splits that have ended or become idle.
-    fn news(&mut self) -> Option<SourceEvent> {
+    fn idle_event(&mut self) -> Option<SourceEvent> {
         let watermark = self.risen_watermark();
         let is_idle = self.is_all_idle(self.clock.instant());
         let idle = is_idle && !std::mem::replace(&mut self.said_idle, is_idle);

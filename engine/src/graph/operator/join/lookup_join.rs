@@ -8,7 +8,7 @@ use crate::Result;
 use crate::graph::fields::fields;
 use crate::graph::identity::canonical;
 use crate::graph::join::Condition;
-use crate::graph::{Facts, Needs, OperatorNode, Spec};
+use crate::graph::{Facts, OperatorNode, RequiredDistribution, Spec};
 
 /// The input port of the table, which is read completely before the stream.
 pub(crate) const LOOKUP_TABLE: usize = 1;
@@ -37,7 +37,7 @@ impl LookupJoinSpec {
 impl Spec for LookupJoinSpec {
     fn facts(&self) -> Facts {
         Facts {
-            needs: Needs::WholeTable,
+            needs: RequiredDistribution::WholeTable,
             state: Some("the table"),
             ..Facts::stateless("LookupJoin")
         }

@@ -5,14 +5,14 @@ use arrow::datatypes::SchemaRef;
 use crate::Result;
 use crate::graph::check::check_columns;
 use crate::graph::explain::{list, names};
-use crate::graph::{Facts, OperatorNode, Origins, Spec};
+use crate::graph::{ColumnOrigins, Facts, OperatorNode, Spec};
 
 /// The indices of the upsert key, which distinguishes an update from a deletion and an insertion.
 pub type ChangelogEncodeSpec = Vec<usize>;
 
 impl Spec for ChangelogEncodeSpec {
     fn facts(&self) -> Facts {
-        Facts::stateless("ChangelogEncode").with(Origins::Moved(Vec::new()))
+        Facts::stateless("ChangelogEncode").with(ColumnOrigins::Moved(Vec::new()))
     }
 
     fn check(&self, node: &OperatorNode) -> Result<()> {

@@ -8,7 +8,7 @@ use crate::Result;
 use crate::graph::check::ensure;
 use crate::graph::explain::{list, sql};
 use crate::graph::identity::canonical;
-use crate::graph::{Facts, OperatorNode, Origins, Spec};
+use crate::graph::{ColumnOrigins, Facts, OperatorNode, Spec};
 
 /// One expression for each output column.
 pub type ProjectSpec = Vec<PhysicalExprRef>;
@@ -16,7 +16,7 @@ pub type ProjectSpec = Vec<PhysicalExprRef>;
 impl Spec for ProjectSpec {
     fn facts(&self) -> Facts {
         let origins = self.iter().map(|expr| expr.downcast_ref::<Column>().map(Column::index));
-        Facts::stateless("Project").with(Origins::Moved(origins.collect()))
+        Facts::stateless("Project").with(ColumnOrigins::Moved(origins.collect()))
     }
 
     fn check(&self, node: &OperatorNode) -> Result<()> {

@@ -6,7 +6,7 @@ use crate::Result;
 use crate::graph::check::check_columns;
 use crate::graph::explain::{list, names, terse};
 use crate::graph::fields::fields;
-use crate::graph::{Facts, OperatorNode, Origins, Spec};
+use crate::graph::{ColumnOrigins, Facts, OperatorNode, Spec};
 
 /// Expands arrays into rows.
 ///
@@ -24,7 +24,7 @@ fields!(UnnestSpec { arrays, keeps_nulls });
 
 impl Spec for UnnestSpec {
     fn facts(&self) -> Facts {
-        Facts::stateless("Unnest").with(Origins::InPlaceBut(self.arrays.clone()))
+        Facts::stateless("Unnest").with(ColumnOrigins::InPlaceBut(self.arrays.clone()))
     }
 
     fn check(&self, node: &OperatorNode) -> Result<()> {

@@ -4,7 +4,7 @@ use arrow::datatypes::SchemaRef;
 
 use crate::Result;
 use crate::graph::fields::fields;
-use crate::graph::{Facts, Needs, OperatorNode, Spec, WindowAggregateSpec};
+use crate::graph::{Facts, OperatorNode, RequiredDistribution, Spec, WindowAggregateSpec};
 
 /// The first phase of a window aggregate, which pre-aggregates per key and slice before the
 /// exchange. A slice is emitted before the watermark that passes it.
@@ -23,7 +23,7 @@ impl Spec for LocalWindowAggregateSpec {
     fn facts(&self) -> Facts {
         Facts {
             name: "LocalWindowAggregate",
-            needs: Needs::Nothing,
+            needs: RequiredDistribution::Nothing,
             state: None,
             ..self.whole.facts()
         }

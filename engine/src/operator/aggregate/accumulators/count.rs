@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::NullBuffer;
 
-use super::{Column, each_row, integers, pick};
+use super::{GroupAccumulator, each_row, integers, pick};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
@@ -15,7 +15,7 @@ pub(super) struct Count {
     counts: Pages<i64>,
 }
 
-impl Column for Count {
+impl GroupAccumulator for Count {
     fn grow(&mut self, groups: usize) {
         self.counts.grow(groups, || 0);
     }

@@ -9,10 +9,10 @@ use hashbrown::DefaultHashBuilder;
 use hashbrown::hash_table::Entry;
 
 use super::values::Values;
-use super::{Column, lists, unlist};
+use super::{GroupAccumulator, lists, unlist};
 use crate::graph::ChangelogMode;
 use crate::state::memory::pages::Pages;
-use crate::state::memory::partitioned_table::PartedTable;
+use crate::state::memory::partitioned_table::PartitionedTable;
 use crate::{Error, Result};
 
 /// The size of the cache of recent values, which is used once the table is `RECENT_SHARE` times as
@@ -33,19 +33,19 @@ pub(super) struct Distinct<V: Values> {
     /// A direct-mapped cache of recent values. Without retractions the counts do not matter, so a
     /// hit can skip the main table, which does not fit in the CPU cache.
     recent: Option<Vec<Recent<V::Owned>>>,
-    inner: Box<dyn Column>,
+    inner: Box<dyn GroupAccumulator>,
 }
 
 /// The values of all groups with their counts. One shared table is smaller than one per group.
 struct Counts<V: Values> {
-    entries: PartedTable<Held<V::Owned>>,
+    entries: PartitionedTable<ValueCount<V::Owned>>,
     hasher: DefaultHashBuilder,
     /// The number of distinct values of each group.
     of_group: Pages<u32>,
     heap_bytes: usize,
 }
 
-struct Held<T> {
+struct ValueCount<T> {
     id: u32,
     value: T,
     count: i64,
@@ -58,8 +58,8 @@ impl<V: Values> Counts<V> {
         let hash = |id: u32, value: &V::Borrowed| hasher.hash_one((id, Keyed(value)));
         let entry = self.entries.entry(
             hash(id, value),
-            |held| held.id == id && held.value.borrow() == value,
-            |held| hash(held.id, held.value.borrow()),
+            |counted| counted.id == id && counted.value.borrow() == value,
+            |counted| hash(counted.id, counted.value.borrow()),
         );
         match entry {
             Entry::Occupied(mut entry) => {
@@ -75,7 +75,7 @@ impl<V: Values> Counts<V> {
             Entry::Vacant(entry) => {
                 self.heap_bytes += V::heap_bytes(value);
                 self.of_group[id as usize] += 1;
-                entry.insert(Held { id, value: value.into(), count: weight });
+                entry.insert(ValueCount { id, value: value.into(), count: weight });
                 (0, weight)
             }
         }
@@ -92,10 +92,10 @@ impl<V: Values> Counts<V> {
             self.of_group[*id as usize] = 0;
         }
         let (of_group, heap_bytes) = (&self.of_group, &mut self.heap_bytes);
-        self.entries.retain(|held| {
-            let kept = of_group[held.id as usize] > 0;
+        self.entries.retain(|counted| {
+            let kept = of_group[counted.id as usize] > 0;
             if !kept {
-                *heap_bytes -= V::heap_bytes(held.value.borrow());
+                *heap_bytes -= V::heap_bytes(counted.value.borrow());
             }
             kept
         });
@@ -113,9 +113,9 @@ impl<T: Hash + ?Sized> Hash for Keyed<'_, T> {
 
 impl<V: Values> Distinct<V> {
     /// Wraps `inner`, which receives the distinct values.
-    pub(super) fn new(values: V, inner: Box<dyn Column>, mode: ChangelogMode) -> Self {
+    pub(super) fn new(values: V, inner: Box<dyn GroupAccumulator>, mode: ChangelogMode) -> Self {
         let counts = Counts {
-            entries: PartedTable::default(),
+            entries: PartitionedTable::default(),
             hasher: DefaultHashBuilder::default(),
             of_group: Pages::default(),
             heap_bytes: 0,
@@ -178,7 +178,7 @@ fn take_rows(args: &[ArrayRef], rows: Vec<u32>) -> Result<Vec<ArrayRef>> {
         .map_err(|error| Error::compute("gather distinct values", error))
 }
 
-impl<V: Values> Column for Distinct<V> {
+impl<V: Values> GroupAccumulator for Distinct<V> {
     fn grow(&mut self, groups: usize) {
         self.counts.of_group.grow(groups, || 0);
         self.inner.grow(groups);
@@ -218,15 +218,15 @@ impl<V: Values> Column for Distinct<V> {
         for (place, id) in ids.iter().enumerate() {
             places[(id - least) as usize] = Some(place);
         }
-        let place = |held: &Held<V::Owned>| {
-            let index = held.id.checked_sub(least)?;
+        let place = |counted: &ValueCount<V::Owned>| {
+            let index = counted.id.checked_sub(least)?;
             places.get(index as usize).copied().flatten()
         };
-        let mut found: Vec<(usize, &Held<V::Owned>)> = self
+        let mut found: Vec<(usize, &ValueCount<V::Owned>)> = self
             .counts
             .entries
             .iter()
-            .filter_map(|held| place(held).map(|place| (place, held)))
+            .filter_map(|counted| place(counted).map(|place| (place, counted)))
             .collect();
         found.sort_unstable_by(|left, right| {
             left.0.cmp(&right.0).then_with(|| left.1.value.cmp(&right.1.value))
@@ -235,8 +235,8 @@ impl<V: Values> Column for Distinct<V> {
         for (place, _) in &found {
             lengths[*place] += 1;
         }
-        let values = self.values.array(found.iter().map(|(_, held)| Some(&held.value)))?;
-        let counts = found.iter().map(|(_, held)| held.count).collect();
+        let values = self.values.array(found.iter().map(|(_, counted)| Some(&counted.value)))?;
+        let counts = found.iter().map(|(_, counted)| counted.count).collect();
         let mut state = lists(lengths, values, counts);
         state.extend(self.inner.state(ids)?);
         Ok(state)
@@ -244,10 +244,10 @@ impl<V: Values> Column for Distinct<V> {
 
     fn restore(&mut self, ids: &[u32], state: &[ArrayRef]) -> Result<()> {
         let (values, counts, groups) = unlist(ids, state)?;
-        let held = &mut self.counts;
+        let counted = &mut self.counts;
         self.values.each(&[values], |row, value| {
             if let Some(value) = value {
-                held.add(groups[row], value, counts.value(row));
+                counted.add(groups[row], value, counts.value(row));
             }
         })?;
         self.inner.restore(ids, &state[2..])

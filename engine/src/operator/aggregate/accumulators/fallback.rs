@@ -7,7 +7,7 @@ use arrow::compute::take_arrays;
 use datafusion::logical_expr::Accumulator;
 use datafusion::scalar::ScalarValue;
 
-use super::Column;
+use super::GroupAccumulator;
 use crate::batch::views::own;
 use crate::operator::aggregate::call::Aggregate;
 use crate::state::memory::pages::Pages;
@@ -17,7 +17,7 @@ use crate::{Error, Result};
 const ACCUMULATOR_BYTES: usize = 64;
 
 /// One DataFusion accumulator per group, for append-only input. State: that of the accumulator.
-pub(super) struct Accumulated {
+pub(super) struct Fallback {
     aggregate: Arc<Aggregate>,
     groups: Pages<Option<Group>>,
     held_bytes: usize,
@@ -51,7 +51,7 @@ impl Group {
     }
 }
 
-impl Accumulated {
+impl Fallback {
     /// Creates an instance without groups.
     pub(super) fn new(aggregate: Arc<Aggregate>) -> Self {
         Self { aggregate, groups: Pages::default(), held_bytes: 0 }
@@ -92,7 +92,7 @@ impl Accumulated {
     }
 }
 
-impl Column for Accumulated {
+impl GroupAccumulator for Fallback {
     fn grow(&mut self, groups: usize) {
         self.groups.grow(groups, || None);
     }

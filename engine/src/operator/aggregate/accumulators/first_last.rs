@@ -6,14 +6,14 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 
 use super::values::Values;
-use super::{Column, misfit};
+use super::{GroupAccumulator, mismatch};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
 /// Keeps the first or last value. State: the value, and whether there is one.
-pub(super) struct Edge<V: Values> {
+pub(super) struct FirstLast<V: Values> {
     values: V,
-    held: Pages<Option<V::Owned>>,
+    stored: Pages<Option<V::Owned>>,
     /// Whether a group has a value. NULL counts as one unless nulls are ignored.
     seen: Pages<bool>,
     last: bool,
@@ -21,11 +21,18 @@ pub(super) struct Edge<V: Values> {
     heap_bytes: usize,
 }
 
-impl<V: Values> Edge<V> {
+impl<V: Values> FirstLast<V> {
     /// Keeps the last value if `last` is set, and otherwise the first. `nulls` includes NULL
     /// values.
     pub(super) fn new(values: V, last: bool, nulls: bool) -> Self {
-        Self { values, held: Pages::default(), seen: Pages::default(), last, nulls, heap_bytes: 0 }
+        Self {
+            values,
+            stored: Pages::default(),
+            seen: Pages::default(),
+            last,
+            nulls,
+            heap_bytes: 0,
+        }
     }
 
     fn held_bytes(value: Option<&V::Owned>) -> usize {
@@ -38,7 +45,7 @@ impl<V: Values> Edge<V> {
         args: &[ArrayRef],
         takes: impl Fn(usize, bool) -> bool,
     ) -> Result<()> {
-        let (held, seen, heap_bytes) = (&mut self.held, &mut self.seen, &mut self.heap_bytes);
+        let (stored, seen, heap_bytes) = (&mut self.stored, &mut self.seen, &mut self.heap_bytes);
         let last = self.last;
         self.values.each(args, |row, value| {
             let id = ids[row] as usize;
@@ -47,15 +54,15 @@ impl<V: Values> Edge<V> {
             }
             seen[id] = true;
             *heap_bytes += value.map_or(0, V::heap_bytes);
-            *heap_bytes -= Self::held_bytes(held[id].as_ref());
-            held[id] = value.map(V::Owned::from);
+            *heap_bytes -= Self::held_bytes(stored[id].as_ref());
+            stored[id] = value.map(V::Owned::from);
         })
     }
 }
 
-impl<V: Values> Column for Edge<V> {
+impl<V: Values> GroupAccumulator for FirstLast<V> {
     fn grow(&mut self, groups: usize) {
-        self.held.grow(groups, || None);
+        self.stored.grow(groups, || None);
         self.seen.grow(groups, || false);
     }
 
@@ -67,7 +74,7 @@ impl<V: Values> Column for Edge<V> {
     }
 
     fn read(&mut self, ids: &[u32]) -> Result<ArrayRef> {
-        self.values.array(ids.iter().map(|id| self.held[*id as usize].as_ref()))
+        self.values.array(ids.iter().map(|id| self.stored[*id as usize].as_ref()))
     }
 
     fn is_zero(&self, id: u32) -> bool {
@@ -76,7 +83,7 @@ impl<V: Values> Column for Edge<V> {
 
     fn free(&mut self, ids: &[u32]) {
         for id in ids {
-            let freed = self.held[*id as usize].take();
+            let freed = self.stored[*id as usize].take();
             self.heap_bytes -= Self::held_bytes(freed.as_ref());
             self.seen[*id as usize] = false;
         }
@@ -97,11 +104,11 @@ impl<V: Values> Column for Edge<V> {
                 "FIRST_VALUE and LAST_VALUE expect two state columns".to_owned(),
             ));
         };
-        let seen = seen.as_boolean_opt().ok_or_else(|| misfit("a flag", seen))?;
+        let seen = seen.as_boolean_opt().ok_or_else(|| mismatch("a flag", seen))?;
         self.put(ids, std::slice::from_ref(values), |row, _| seen.value(row))
     }
 
     fn memory_bytes(&self) -> usize {
-        self.held.memory_bytes() + self.seen.memory_bytes() + self.heap_bytes
+        self.stored.memory_bytes() + self.seen.memory_bytes() + self.heap_bytes
     }
 }

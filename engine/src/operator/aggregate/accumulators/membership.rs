@@ -23,14 +23,14 @@ type Member = (i64, i64);
 /// Distinguishes the retraction of a group's own row from that of a row that expired with an
 /// earlier group of the same key.
 #[derive(Default)]
-pub(crate) struct Members {
+pub(crate) struct Membership {
     /// Sorted by hash.
     groups: Pages<Vec<Member>>,
     heap_bytes: usize,
     hashes: Vec<u64>,
 }
 
-impl Members {
+impl Membership {
     /// The columns of its state.
     pub(crate) const STATE_COLUMNS: usize = 2;
 

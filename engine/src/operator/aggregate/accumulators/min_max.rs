@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use arrow::array::ArrayRef;
 
-use super::Column;
+use super::GroupAccumulator;
 use super::values::Values;
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
@@ -30,7 +30,7 @@ impl<V: Values> MinMax<V> {
     }
 }
 
-impl<V: Values> Column for MinMax<V> {
+impl<V: Values> GroupAccumulator for MinMax<V> {
     fn grow(&mut self, groups: usize) {
         self.best.grow(groups, || None);
     }

@@ -31,13 +31,13 @@ use arrow::datatypes::{
 };
 use count::Count;
 use distinct::Distinct;
-use fallback::Accumulated;
-use first_last::Edge;
+use fallback::Fallback;
+use first_last::FirstLast;
 use min_max::MinMax;
 use moments::{Moments, Statistic};
 use recomputed::Recomputed;
-use retractable_min_max::Ordered;
-use sliding_frame::Framed;
+use retractable_min_max::RetractableMinMax;
+use sliding_frame::SlidingFrame;
 use values::{Natives, RowValues, Values};
 
 use super::call::{Aggregate, Arguments};
@@ -46,12 +46,12 @@ use crate::graph::{AggregateCall, ChangelogMode, RunningFrame};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 pub(crate) use exact_sum::exact_sum_bytes;
-pub(crate) use membership::Members;
+pub(crate) use membership::Membership;
 pub(crate) use window_distinct::WindowDistinct;
 
 /// The state of one aggregate for all groups. Ids must be below the size given to
 /// [`grow`](Self::grow).
-pub(crate) trait Column: Send {
+pub(crate) trait GroupAccumulator: Send {
     /// Makes room for ids below `groups`.
     fn grow(&mut self, groups: usize);
 
@@ -87,7 +87,7 @@ pub(crate) trait Column: Send {
 /// # Errors
 /// `Compute` if the aggregate fails.
 pub(crate) fn update_filtered(
-    column: &mut dyn Column,
+    column: &mut dyn GroupAccumulator,
     ids: &[u32],
     Arguments { values, filter }: Arguments,
     weights: Option<&[i8]>,
@@ -116,7 +116,7 @@ pub(crate) fn column(
     aggregate: &Arc<Aggregate>,
     input: &SchemaRef,
     mode: ChangelogMode,
-) -> Result<Box<dyn Column>> {
+) -> Result<Box<dyn GroupAccumulator>> {
     let kinds = call
         .args
         .iter()
@@ -126,7 +126,7 @@ pub(crate) fn column(
     let append_only = mode == ChangelogMode::AppendOnly;
     let name = aggregate_name(call.function.name());
     let summed = match (name, kinds.as_slice()) {
-        ("count", _) => Some(Box::new(Count::default()) as Box<dyn Column>),
+        ("count", _) => Some(Box::new(Count::default()) as Box<dyn GroupAccumulator>),
         (_, [DataType::Float64]) if !append_only => {
             Statistic::named(name).map(|statistic| Box::new(Moments::new(statistic)) as _)
         }
@@ -139,15 +139,20 @@ pub(crate) fn column(
         (_, Some(column)) => Ok(column),
         ("min" | "max", None) => {
             let better = if name == "min" { Ordering::Less } else { Ordering::Greater };
-            let shape = if append_only { Shape::MinMax(better) } else { Shape::Ordered(better) };
+            let shape =
+                if append_only { Shape::MinMax(better) } else { Shape::RetractableMinMax(better) };
             make(&kinds, shape)
         }
-        ("bool_and", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Less)),
-        ("bool_or", None) if !append_only => make(&kinds, Shape::Ordered(Ordering::Greater)),
-        ("first_value" | "last_value", None) if append_only && call.order_by.is_empty() => {
-            make(&kinds, Shape::Edge { last: name == "last_value", nulls: !call.ignore_nulls })
+        ("bool_and", None) if !append_only => {
+            make(&kinds, Shape::RetractableMinMax(Ordering::Less))
         }
-        _ if append_only => Ok(Box::new(Accumulated::new(Arc::clone(aggregate)))),
+        ("bool_or", None) if !append_only => {
+            make(&kinds, Shape::RetractableMinMax(Ordering::Greater))
+        }
+        ("first_value" | "last_value", None) if append_only && call.order_by.is_empty() => {
+            make(&kinds, Shape::FirstLast { last: name == "last_value", nulls: !call.ignore_nulls })
+        }
+        _ if append_only => Ok(Box::new(Fallback::new(Arc::clone(aggregate)))),
         _ => Ok(Box::new(Recomputed::new(call, input)?)),
     }
 }
@@ -157,13 +162,13 @@ pub(crate) fn column(
 ///
 /// # Errors
 /// `Invalid` if arguments of these types cannot be stored.
-pub(crate) fn framed(
-    inner: Box<dyn Column>,
+pub(crate) fn with_frame(
+    inner: Box<dyn GroupAccumulator>,
     kinds: &[DataType],
     frame: RunningFrame,
-) -> Result<Box<dyn Column>> {
+) -> Result<Box<dyn GroupAccumulator>> {
     let several = (kinds.len() > 1).then(|| values::fields(kinds.iter().cloned()));
-    make(kinds, Shape::Framed(several, frame, inner))
+    make(kinds, Shape::SlidingFrame(several, frame, inner))
 }
 
 /// Which argument values an accumulator stores.
@@ -171,24 +176,24 @@ enum Shape {
     /// Only the minimum or maximum.
     MinMax(Ordering),
     /// All values with their counts, for a retractable minimum or maximum.
-    Ordered(Ordering),
+    RetractableMinMax(Ordering),
     /// The first or last.
-    Edge { last: bool, nulls: bool },
+    FirstLast { last: bool, nulls: bool },
     /// All values with their counts; the inner accumulator sees each value once.
-    Distinct(Box<dyn Column>, ChangelogMode),
+    Distinct(Box<dyn GroupAccumulator>, ChangelogMode),
     /// The values that have yet to enter or leave a frame.
-    Framed(Option<Fields>, RunningFrame, Box<dyn Column>),
+    SlidingFrame(Option<Fields>, RunningFrame, Box<dyn GroupAccumulator>),
 }
 
-fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn Column>> {
-    fn with<V: Values>(values: V, shape: Shape) -> Box<dyn Column> {
+fn make(kinds: &[DataType], shape: Shape) -> Result<Box<dyn GroupAccumulator>> {
+    fn with<V: Values>(values: V, shape: Shape) -> Box<dyn GroupAccumulator> {
         match shape {
             Shape::MinMax(better) => Box::new(MinMax::new(values, better)),
-            Shape::Ordered(better) => Box::new(Ordered::new(values, better)),
-            Shape::Edge { last, nulls } => Box::new(Edge::new(values, last, nulls)),
+            Shape::RetractableMinMax(better) => Box::new(RetractableMinMax::new(values, better)),
+            Shape::FirstLast { last, nulls } => Box::new(FirstLast::new(values, last, nulls)),
             Shape::Distinct(column, mode) => Box::new(Distinct::new(values, column, mode)),
-            Shape::Framed(fields, frame, column) => {
-                Box::new(Framed::new(values, fields, frame, column))
+            Shape::SlidingFrame(fields, frame, column) => {
+                Box::new(SlidingFrame::new(values, fields, frame, column))
             }
         }
     }
@@ -238,10 +243,10 @@ pub(crate) fn pick(counts: &Pages<i64>, ids: &[u32]) -> Int64Array {
 
 /// Returns a state's column of integers.
 pub(crate) fn integers(state: &ArrayRef) -> Result<&Int64Array> {
-    state.as_primitive_opt().ok_or_else(|| misfit("a count", state))
+    state.as_primitive_opt().ok_or_else(|| mismatch("a count", state))
 }
 
-fn misfit(expected: &str, found: &ArrayRef) -> Error {
+fn mismatch(expected: &str, found: &ArrayRef) -> Error {
     Error::Restore {
         what: "GroupAggregate".to_owned(),
         reason: format!("expected {expected}, found {}", found.data_type()),
@@ -264,7 +269,7 @@ fn unlist(ids: &[u32], state: &[ArrayRef]) -> Result<(ArrayRef, Int64Array, Vec<
         return Err(Error::Internal("accumulator state has no list columns".to_owned()));
     };
     let list = |state: &ArrayRef| {
-        let list = state.as_list_opt::<i32>().ok_or_else(|| misfit("a list", state))?;
+        let list = state.as_list_opt::<i32>().ok_or_else(|| mismatch("a list", state))?;
         let offsets = list.value_offsets();
         let (first, last) = (offsets[0] as usize, offsets[offsets.len() - 1] as usize);
         Ok::<_, Error>((list.clone(), list.values().slice(first, last - first)))

@@ -10,7 +10,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, Float64Array, Int64Arr
 use arrow::datatypes::Float64Type;
 
 use super::exact_sum::{ExactSum, rounded};
-use super::{Column, each_row, integers, misfit};
+use super::{GroupAccumulator, each_row, integers, mismatch};
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
 
@@ -118,7 +118,7 @@ impl Moments {
     }
 }
 
-impl Column for Moments {
+impl GroupAccumulator for Moments {
     fn grow(&mut self, groups: usize) {
         self.groups.grow(groups, Group::default);
     }
@@ -176,7 +176,7 @@ impl Column for Moments {
         for (row, id) in ids.iter().enumerate() {
             let read = |sums: &ArrayRef| {
                 let bytes = sums.as_binary_opt::<i32>().map(|sums| sums.value(row));
-                bytes.and_then(ExactSum::from_bytes).ok_or_else(|| misfit("an exact sum", sums))
+                bytes.and_then(ExactSum::from_bytes).ok_or_else(|| mismatch("an exact sum", sums))
             };
             let group = &mut self.groups[*id as usize];
             (group.sum, group.squares) = (read(sums)?, read(squares)?);

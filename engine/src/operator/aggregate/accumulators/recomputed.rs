@@ -10,15 +10,15 @@ use arrow::datatypes::{DataType, Fields, SchemaRef};
 use datafusion::logical_expr::Accumulator;
 use datafusion::scalar::ScalarValue;
 
-use super::retractable_min_max::Ordered;
+use super::retractable_min_max::RetractableMinMax;
 use super::values::{RowValues, fields};
-use super::{Column, fallback};
+use super::{GroupAccumulator, fallback};
 use crate::graph::AggregateCall;
 use crate::operator::aggregate::call::Aggregate;
 use crate::{Error, Result};
 
 /// A group with at least this many rows keeps its accumulator, if that is incremental.
-const KEPT_ROWS_MIN: usize = 32;
+const CACHED_ROWS_MIN: usize = 32;
 
 /// Stores the arguments of all rows and recomputes a group when it is read, which happens once per
 /// flush rather than per row. Rows are fed in value order, so the result does not depend on arrival
@@ -30,12 +30,12 @@ pub(super) struct Recomputed {
     aggregate: Aggregate,
     distinct: bool,
     arguments: Fields,
-    rows: Ordered<RowValues>,
+    rows: RetractableMinMax<RowValues>,
     result: DataType,
     /// The [incremental](Aggregate::is_incremental) accumulators of large groups, which follow the
     /// changes of `rows`. They are not saved.
-    kept: BTreeMap<u32, Box<dyn Accumulator>>,
-    kept_bytes: usize,
+    cached: BTreeMap<u32, Box<dyn Accumulator>>,
+    cached_bytes: usize,
 }
 
 impl Recomputed {
@@ -47,7 +47,7 @@ impl Recomputed {
         let aggregate = Aggregate::new(&AggregateCall { distinct: false, ..call.clone() }, input)?;
         let arguments = fields(aggregate.argument_types(input)?.into_iter());
         let values = RowValues::new(&[DataType::Struct(arguments.clone())])?;
-        let rows = Ordered::new(values, Ordering::Less);
+        let rows = RetractableMinMax::new(values, Ordering::Less);
         let result = call.output.data_type().clone();
         Ok(Self {
             aggregate,
@@ -55,8 +55,8 @@ impl Recomputed {
             arguments,
             rows,
             result,
-            kept: BTreeMap::new(),
-            kept_bytes: 0,
+            cached: BTreeMap::new(),
+            cached_bytes: 0,
         })
     }
 
@@ -66,35 +66,37 @@ impl Recomputed {
     }
 
     /// Calls `apply` with the kept accumulator of a group; `None` if there is none.
-    fn with_kept<T>(
+    fn with_cached<T>(
         &mut self,
         id: u32,
         apply: impl FnOnce(&mut dyn Accumulator) -> datafusion::error::Result<T>,
     ) -> Result<Option<T>> {
-        let Some(kept) = self.kept.get_mut(&id) else { return Ok(None) };
-        self.kept_bytes -= kept.size();
-        let result = apply(kept.as_mut());
-        self.kept_bytes += kept.size();
+        let Some(cached) = self.cached.get_mut(&id) else { return Ok(None) };
+        self.cached_bytes -= cached.size();
+        let result = apply(cached.as_mut());
+        self.cached_bytes += cached.size();
         result.map(Some).map_err(|error| self.aggregate.failed(error))
     }
 
     fn compute(&mut self, id: u32) -> Result<ScalarValue> {
-        if let Some(result) = self.with_kept(id, datafusion::logical_expr::Accumulator::evaluate)? {
+        if let Some(result) =
+            self.with_cached(id, datafusion::logical_expr::Accumulator::evaluate)?
+        {
             return Ok(result);
         }
         let rows = self.rows.all(id, self.copies_max())?;
         let mut accumulator = self.aggregate.accumulator()?;
         let updated = accumulator.update_batch(rows.as_struct().columns());
         let result = updated.and_then(|()| accumulator.evaluate());
-        if rows.len() >= KEPT_ROWS_MIN && self.aggregate.is_incremental() {
-            self.kept_bytes += accumulator.size();
-            self.kept.insert(id, accumulator);
+        if rows.len() >= CACHED_ROWS_MIN && self.aggregate.is_incremental() {
+            self.cached_bytes += accumulator.size();
+            self.cached.insert(id, accumulator);
         }
         result.map_err(|error| self.aggregate.failed(error))
     }
 }
 
-impl Column for Recomputed {
+impl GroupAccumulator for Recomputed {
     fn grow(&mut self, groups: usize) {
         self.rows.grow(groups);
     }
@@ -103,13 +105,13 @@ impl Column for Recomputed {
         let rows = StructArray::try_new(self.arguments.clone(), args.to_vec(), None)
             .map_err(|error| Error::compute("combine the arguments of an aggregate", error))?;
         let weight = |row: usize| weights.map_or(1, |weights| i64::from(weights[row]));
-        let (kept, copies_max) = (&self.kept, self.copies_max());
+        let (cached, copies_max) = (&self.cached, self.copies_max());
         // The group, whether it is a retraction, and the row. Insertions sort first, so a value is
         // there when it is retracted.
         let mut changes = Vec::new();
         self.rows.add(ids, &[Arc::new(rows)], weight, |row, before| {
             let [before, after] = [before, before + weight(row)].map(|it| it.clamp(0, copies_max));
-            if before != after && kept.contains_key(&ids[row]) {
+            if before != after && cached.contains_key(&ids[row]) {
                 changes.push((ids[row], after < before, row as u32));
             }
         })?;
@@ -119,8 +121,8 @@ impl Column for Recomputed {
             let args = take_arrays(args, &rows, None)
                 .map_err(|error| Error::compute("gather the rows of groups", error))?;
             let (id, retracts, _) = same[0];
-            self.with_kept(id, |kept| {
-                if retracts { kept.retract_batch(&args) } else { kept.update_batch(&args) }
+            self.with_cached(id, |cached| {
+                if retracts { cached.retract_batch(&args) } else { cached.update_batch(&args) }
             })?;
         }
         Ok(())
@@ -139,8 +141,8 @@ impl Column for Recomputed {
 
     fn free(&mut self, ids: &[u32]) {
         self.rows.free(ids);
-        for kept in ids.iter().filter_map(|id| self.kept.remove(id)) {
-            self.kept_bytes -= kept.size();
+        for cached in ids.iter().filter_map(|id| self.cached.remove(id)) {
+            self.cached_bytes -= cached.size();
         }
     }
 
@@ -157,6 +159,6 @@ impl Column for Recomputed {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.rows.memory_bytes() + self.kept_bytes
+        self.rows.memory_bytes() + self.cached_bytes
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use arrow::array::ArrayRef;
 
 use super::values::Values;
-use super::{Column, lists, unlist};
+use super::{GroupAccumulator, lists, unlist};
 use crate::Result;
 use crate::state::memory::pages::Pages;
 
@@ -19,14 +19,14 @@ const NODE_ENTRIES_USED: usize = 6;
 const NODE_BYTES: usize = 40;
 
 /// Keeps all values in order. State: a list of values and a list of their counts.
-pub(super) struct Ordered<V: Values> {
+pub(super) struct RetractableMinMax<V: Values> {
     values: V,
     groups: Pages<BTreeMap<V::Owned, i64>>,
     better: Ordering,
     held_bytes: usize,
 }
 
-impl<V: Values> Ordered<V> {
+impl<V: Values> RetractableMinMax<V> {
     /// The result is the value that is `better` than all others.
     pub(super) fn new(values: V, better: Ordering) -> Self {
         Self { values, groups: Pages::default(), better, held_bytes: 0 }
@@ -96,7 +96,7 @@ impl<V: Values> Ordered<V> {
     }
 }
 
-impl<V: Values> Column for Ordered<V> {
+impl<V: Values> GroupAccumulator for RetractableMinMax<V> {
     fn grow(&mut self, groups: usize) {
         self.groups.grow(groups, BTreeMap::new);
     }

@@ -8,7 +8,7 @@ use arrow::array::{ArrayRef, AsArray, StructArray};
 use arrow::datatypes::Fields;
 
 use super::values::Values;
-use super::{Column, integers, lists, unlist};
+use super::{GroupAccumulator, integers, lists, unlist};
 use crate::graph::RunningFrame;
 use crate::state::memory::pages::Pages;
 use crate::{Error, Result};
@@ -18,7 +18,7 @@ use crate::{Error, Result};
 /// non-decreasing row number or time.
 ///
 /// State: for each queue a list of values and a list of positions, then the inner state.
-pub(super) struct Framed<V: Values> {
+pub(super) struct SlidingFrame<V: Values> {
     values: V,
     /// The struct type in which several arguments are stored.
     arguments: Option<Fields>,
@@ -26,7 +26,7 @@ pub(super) struct Framed<V: Values> {
     /// Indexed by [`WAITING`], [`INSIDE`] and, if the frame can move backwards, [`LEFT`].
     queues: Vec<Pages<Queue<V>>>,
     held_bytes: usize,
-    inner: Box<dyn Column>,
+    inner: Box<dyn GroupAccumulator>,
 }
 
 /// Rows that have not entered the frame yet.
@@ -39,12 +39,12 @@ const LEFT: usize = 2;
 type Entry<V> = (i64, Option<<V as Values>::Owned>);
 type Queue<V> = VecDeque<Entry<V>>;
 
-impl<V: Values> Framed<V> {
+impl<V: Values> SlidingFrame<V> {
     pub(super) fn new(
         values: V,
         arguments: Option<Fields>,
         frame: RunningFrame,
-        inner: Box<dyn Column>,
+        inner: Box<dyn GroupAccumulator>,
     ) -> Self {
         let last = if frame.fallback().is_some() { LEFT } else { INSIDE };
         let queues = (WAITING..=last).map(|_| Pages::default()).collect();
@@ -132,7 +132,7 @@ impl<V: Values> Framed<V> {
     }
 }
 
-impl<V: Values> Column for Framed<V> {
+impl<V: Values> GroupAccumulator for SlidingFrame<V> {
     fn grow(&mut self, groups: usize) {
         self.queues.iter_mut().for_each(|queues| queues.grow(groups, Default::default));
         self.inner.grow(groups);

@@ -16,7 +16,7 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 
-use super::{Column, each_row, integers, misfit, pick};
+use super::{GroupAccumulator, each_row, integers, mismatch, pick};
 use crate::function::{SumResult, Total, rounded_quotient, total_type};
 use crate::graph::AggregateCall;
 use crate::state::memory::pages::Pages;
@@ -40,8 +40,8 @@ struct Sum<T, W: ArrowPrimitiveType> {
 }
 
 /// Creates the accumulator for `SUM`, if `kind` is supported here.
-pub(super) fn sum(call: &AggregateCall, kind: &DataType) -> Option<Box<dyn Column>> {
-    fn of<T, W>(call: &AggregateCall, held_in: &DataType) -> Box<dyn Column>
+pub(super) fn sum(call: &AggregateCall, kind: &DataType) -> Option<Box<dyn GroupAccumulator>> {
+    fn of<T, W>(call: &AggregateCall, held_in: &DataType) -> Box<dyn GroupAccumulator>
     where
         T: ArrowPrimitiveType<Native: Into<W::Native>>,
         W: Total,
@@ -69,7 +69,7 @@ pub(super) fn sum(call: &AggregateCall, kind: &DataType) -> Option<Box<dyn Colum
 }
 
 /// Creates the accumulator for `AVG`, if `kind` is supported here.
-pub(super) fn average(kind: &DataType, output: &DataType) -> Option<Box<dyn Column>> {
+pub(super) fn average(kind: &DataType, output: &DataType) -> Option<Box<dyn GroupAccumulator>> {
     match (kind, output) {
         (DataType::Float64, DataType::Float64) => {
             let finish: Finish<Float64Type> = Box::new(|sums, counts| {
@@ -127,7 +127,7 @@ impl<T, W: ArrowPrimitiveType> Sum<T, W> {
     }
 }
 
-impl<T, W> Column for Sum<T, W>
+impl<T, W> GroupAccumulator for Sum<T, W>
 where
     T: ArrowPrimitiveType<Native: Into<W::Native>>,
     W: ArrowPrimitiveType,
@@ -183,7 +183,7 @@ where
                 state.len()
             )));
         };
-        let sums = sums.as_primitive_opt::<W>().ok_or_else(|| misfit("a sum", sums))?;
+        let sums = sums.as_primitive_opt::<W>().ok_or_else(|| mismatch("a sum", sums))?;
         let values = sums.values().iter().zip(integers(counts)?.values());
         for (id, (sum, count)) in ids.iter().zip(values) {
             self.sums[*id as usize] = *sum;

@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 
-use super::{Column, column};
+use super::{GroupAccumulator, column};
 use crate::function::aggregate_name;
 use crate::graph::{AggregateCall, ChangelogMode};
 use crate::operator::aggregate::call::Aggregate;
@@ -16,7 +16,7 @@ use crate::operator::aggregate::call::Aggregate;
 /// A `GroupsAccumulator` for `COUNT`, `SUM` and `AVG` with `DISTINCT`. DataFusion's has a set per
 /// group, which takes several times the memory if there are many groups.
 pub(crate) struct WindowDistinct {
-    column: Box<dyn Column>,
+    column: Box<dyn GroupAccumulator>,
     /// The type of the partial state between the two phases: a list of values.
     list: DataType,
     groups: Vec<u32>,

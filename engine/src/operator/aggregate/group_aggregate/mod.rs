@@ -7,10 +7,10 @@ use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 
 use self::changes::{Changes, EmittedResults};
-use self::status::Groups;
-use super::accumulators::{Column, Members, column, integers, pick, update_filtered};
+use self::status::GroupStatus;
+use super::accumulators::{GroupAccumulator, Membership, column, integers, pick, update_filtered};
 use super::call::{Aggregate, Arguments};
-use crate::batch::columns::conform;
+use crate::batch::columns::cast_to_field;
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogMode, Emit, GroupAggregateSpec, OperatorNode};
 use crate::hash::hash_columns;
@@ -48,7 +48,7 @@ const PIECES_MAX: usize = 32;
 ///
 /// State: the keyed delta `groups`, version 2. Columns: the row count, whether a result was
 /// emitted, the keys, the state of each accumulator, and, with retractions and a TTL, the group's
-/// [`Members`].
+/// [`Membership`].
 pub(crate) struct GroupAggregate {
     keys: Vec<usize>,
     input: ChangelogMode,
@@ -57,12 +57,12 @@ pub(crate) struct GroupAggregate {
     schema: SchemaRef,
     table: KeyedTable,
     aggregates: Vec<Arc<Aggregate>>,
-    columns: Vec<Box<dyn Column>>,
+    columns: Vec<Box<dyn GroupAccumulator>>,
     /// The maximum number of groups per snapshot piece.
     piece_groups_max: usize,
-    groups: Groups,
+    groups: GroupStatus,
     /// Present if an expired row can be retracted.
-    members: Option<Members>,
+    members: Option<Membership>,
     before: EmittedResults,
     emit: Emit,
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
@@ -120,8 +120,8 @@ impl GroupAggregate {
             aggregates,
             columns,
             piece_groups_max: if has_distinct { usize::MAX } else { PIECE_GROUPS },
-            groups: Groups::default(),
-            members: (ttl.is_some() && is_retracted).then(Members::default),
+            groups: GroupStatus::default(),
+            members: (ttl.is_some() && is_retracted).then(Membership::default),
             emit: spec.emit,
             emits,
             is_over: false,
@@ -154,7 +154,7 @@ impl GroupAggregate {
     fn read(&mut self, ids: &[u32]) -> Result<Vec<ArrayRef>> {
         let fields = &self.schema.fields()[self.keys.len()..];
         let columns = self.columns.iter_mut().zip(fields);
-        columns.map(|(column, field)| conform(column.read(ids)?, field)).collect()
+        columns.map(|(column, field)| cast_to_field(column.read(ids)?, field)).collect()
     }
 
     /// Returns how many groups' results are read together, assuming groups of equal size.
@@ -164,10 +164,10 @@ impl GroupAggregate {
     }
 
     /// Handles the end of input, after which results are emitted in every mode.
-    fn input_is_over(&mut self) {
+    fn end_input(&mut self) {
         self.emits = true;
         if !std::mem::replace(&mut self.is_over, true) && self.input == ChangelogMode::Retract {
-            (0..self.table.id_bound()).for_each(|id| self.give_up_waiting(id));
+            (0..self.table.id_bound()).for_each(|id| self.count_unmatched(id));
         }
         if self.owns_keyless && !self.groups.emitted[0] {
             self.groups.touch(&[0]);
@@ -212,7 +212,7 @@ impl GroupAggregate {
     }
 
     /// Counts the retractions of a group that still wait for their rows.
-    fn give_up_waiting(&mut self, id: usize) {
+    fn count_unmatched(&mut self, id: usize) {
         self.counts.unmatched_retractions += self.groups.rows[id].min(0).unsigned_abs();
     }
 
@@ -244,7 +244,7 @@ impl GroupAggregate {
             .keys(&changes.ids)?
             .into_iter()
             .zip(self.schema.fields())
-            .map(|(column, field)| conform(column, field))
+            .map(|(column, field)| cast_to_field(column, field))
             .collect::<Result<Vec<_>>>()?;
         columns.extend(changes.columns);
         let count = changes.ids.len();
@@ -300,21 +300,21 @@ impl GroupAggregate {
     }
 
     fn restore_groups(&mut self, rows: &RecordBatch) -> Result<()> {
-        let misfit = |reason: &str| Error::Restore {
+        let mismatch = |reason: &str| Error::Restore {
             what: "GroupAggregate".to_owned(),
             reason: reason.to_owned(),
         };
         let states: usize = self.columns.iter().map(|column| column.state_columns()).sum();
         let columns = GROUP_COLUMNS + self.keys.len() + states;
-        if ![columns, columns + Members::STATE_COLUMNS].contains(&rows.num_columns()) {
-            return Err(misfit("the numbers of keys or aggregates differ"));
+        if ![columns, columns + Membership::STATE_COLUMNS].contains(&rows.num_columns()) {
+            return Err(mismatch("the numbers of keys or aggregates differ"));
         }
         let (group, rest) = rows.columns().split_at(GROUP_COLUMNS);
         let (keys, mut states) = rest.split_at(self.keys.len());
         let counts = group[0].as_primitive_opt::<Int64Type>();
         let emitted = group[1].as_boolean_opt();
         let (Some(counts), Some(emitted)) = (counts, emitted) else {
-            return Err(misfit("the row counts are missing"));
+            return Err(mismatch("the row counts are missing"));
         };
         self.find(rows.num_rows(), keys, None)?;
         for (row, id) in self.ids.iter().enumerate() {
@@ -377,7 +377,7 @@ impl Operator for GroupAggregate {
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
         if watermark == Watermark::MAX {
-            self.input_is_over();
+            self.end_input();
             self.flush(out)?;
         } else if !self.emits {
             // Results that are buffered until the end of input must not be late.
@@ -391,7 +391,7 @@ impl Operator for GroupAggregate {
             self.flush(out)?;
             let expired = self.table.expired(now);
             for id in &expired {
-                self.give_up_waiting(*id as usize);
+                self.count_unmatched(*id as usize);
                 self.groups.rows[*id as usize] = 0;
                 self.groups.settle(*id, false);
             }
@@ -405,7 +405,7 @@ impl Operator for GroupAggregate {
     }
 
     fn end(&mut self, _port: usize, _out: &mut Output) -> Result<()> {
-        self.input_is_over();
+        self.end_input();
         Ok(())
     }
 
@@ -470,7 +470,7 @@ impl Operator for GroupAggregate {
         self.table.memory_bytes()
             + columns
             + self.groups.memory_bytes()
-            + self.members.as_ref().map_or(0, Members::memory_bytes)
+            + self.members.as_ref().map_or(0, Membership::memory_bytes)
             + self.before.memory_bytes()
     }
 

@@ -4,7 +4,7 @@ use crate::state::memory::pages::Pages;
 
 /// The status of groups, by id.
 #[derive(Default)]
-pub(crate) struct Groups {
+pub(crate) struct GroupStatus {
     /// Insertions minus retractions.
     pub(crate) rows: Pages<i64>,
     /// Whether a result was emitted and not retracted.
@@ -14,7 +14,7 @@ pub(crate) struct Groups {
     pub(crate) dirty: Vec<u32>,
 }
 
-impl Groups {
+impl GroupStatus {
     /// Makes room for ids below `groups`.
     pub(crate) fn grow(&mut self, groups: usize) {
         self.rows.grow(groups, || 0);

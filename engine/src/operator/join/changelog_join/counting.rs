@@ -5,13 +5,13 @@
 
 use datafusion::physical_expr::PhysicalExprRef;
 
-use super::{ChangelogJoin, Turned};
+use super::{ChangelogJoin, Transitions};
 use crate::Result;
 use crate::batch::TARGET_BATCH_ROWS;
 use crate::operator::Output;
 use crate::operator::join::probe::match_counts::MatchCounts;
 use crate::operator::join::probe::shape::JoinShape;
-use crate::operator::join::store::side::{Arrived, Kept};
+use crate::operator::join::store::side::{InputRows, SideStore};
 
 const LEFT: usize = 0;
 const RIGHT: usize = 1;
@@ -31,7 +31,7 @@ impl Counting {
     pub(super) fn new(
         shape: &JoinShape,
         filter: Option<&PhysicalExprRef>,
-        right: &Kept,
+        right: &SideStore,
     ) -> Option<Self> {
         // A restored join on keys alone forms pairs again. Retracting those needs exact match
         // counts, which counting does not maintain.
@@ -54,8 +54,8 @@ impl Counting {
 }
 
 /// Fills the index from the stored rows.
-fn rebuild(counts: &mut MatchCounts, sides: &[Kept; 2], shape: &JoinShape) -> Result<()> {
-    let numbers = sides.each_ref().map(Kept::numbers);
+fn rebuild(counts: &mut MatchCounts, sides: &[SideStore; 2], shape: &JoinShape) -> Result<()> {
+    let numbers = sides.each_ref().map(SideStore::numbers);
     let rows = |side: usize, numbers: &[u32]| sides[side].gather(&shape.schemas[side], numbers);
     for side in [LEFT, RIGHT] {
         for numbers in numbers[side].chunks(TARGET_BATCH_ROWS) {
@@ -75,9 +75,9 @@ fn rebuild(counts: &mut MatchCounts, sides: &[Kept; 2], shape: &JoinShape) -> Re
 impl ChangelogJoin {
     /// Prepares the index for rows that are about to be added. An empty index knows no masks, so
     /// the first rows after a restore or after rows were dropped rebuild it.
-    pub(super) fn prepare_counts(&mut self, side: usize, arrived: &Arrived) -> Result<()> {
+    pub(super) fn prepare_counts(&mut self, side: usize, incoming: &InputRows) -> Result<()> {
         if let Some(Counting { counts, pairs_left: None }) = &mut self.counting
-            && counts.learn(side, &arrived.rows)?
+            && counts.learn(side, &incoming.rows)?
         {
             rebuild(counts, &self.sides, &self.shape)?;
         }
@@ -89,15 +89,19 @@ impl ChangelogJoin {
     pub(super) fn count_matches(
         &mut self,
         side: usize,
-        arrived: &Arrived,
+        incoming: &InputRows,
         found: &mut [u32],
     ) -> Result<Vec<u32>> {
         let keeps_right = self.keeps(RIGHT);
         let Some(Counting { counts, .. }) = &mut self.counting else { return Ok(Vec::new()) };
         if side == RIGHT {
-            return counts.add_right(&arrived.rows, |row| arrived.weight(row).into(), keeps_right);
+            return counts.add_right(
+                &incoming.rows,
+                |row| incoming.weight(row).into(),
+                keeps_right,
+            );
         }
-        for (found, matched) in found.iter_mut().zip(counts.matched(&arrived.rows)?) {
+        for (found, matched) in found.iter_mut().zip(counts.matched(&incoming.rows)?) {
             *found = matched.into();
         }
         Ok(Vec::new())
@@ -108,28 +112,28 @@ impl ChangelogJoin {
         let Some(Counting { counts, .. }) = &mut self.counting else { return Ok(()) };
         let left = &mut self.sides[LEFT];
         let matched = counts.matched(&left.gather(&self.shape.schemas[LEFT], numbers)?)?;
-        let mut turned = Turned::default();
+        let mut transitions = Transitions::default();
         for (number, matched) in numbers.iter().zip(matched) {
-            let partners = &mut left.partners[*number as usize];
-            if matched != (*partners > 0) {
-                *partners = matched.into();
-                let list = if matched { &mut turned.first } else { &mut turned.last };
+            let matches = &mut left.matches[*number as usize];
+            if matched != (*matches > 0) {
+                *matches = matched.into();
+                let list = if matched { &mut transitions.first } else { &mut transitions.last };
                 list.push(*number);
             }
         }
-        left.mark(&turned.first);
-        left.mark(&turned.last);
-        self.emit_turned(LEFT, &turned, -1, out)?;
-        self.emit_turned(LEFT, &turned, 1, out)
+        left.mark(&transitions.first);
+        left.mark(&transitions.last);
+        self.emit_transitions(LEFT, &transitions, -1, out)?;
+        self.emit_transitions(LEFT, &transitions, 1, out)
     }
 
     /// Updates the index for left rows that have just been stored or removed.
-    pub(super) fn index_kept(&mut self, side: usize, arrived: &Arrived) -> Result<()> {
+    pub(super) fn index_stored(&mut self, side: usize, incoming: &InputRows) -> Result<()> {
         match &mut self.counting {
             Some(Counting { counts, pairs_left: None }) if side == LEFT => {
                 let left = &self.sides[LEFT];
-                let numbers = left.numbers_of_last(arrived);
-                counts.set_left(&arrived.rows, &numbers, |number| left.copies(number) > 0)
+                let numbers = left.numbers_of_last(incoming);
+                counts.set_left(&incoming.rows, &numbers, |number| left.copies(number) > 0)
             }
             _ => Ok(()),
         }

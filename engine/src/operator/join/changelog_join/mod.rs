@@ -7,7 +7,7 @@ use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
 
 use self::counting::Counting;
-use self::transitions::{Turned, count_partners};
+use self::transitions::{Transitions, update_match_counts};
 use super::probe::cursor::Cursor;
 use super::probe::keys::without_nulls;
 use super::probe::pairs::Pairs;
@@ -15,14 +15,13 @@ use super::probe::repeats::Repeats;
 use super::probe::shape::{JoinShape, Role};
 use super::probe::weights::{changed, retractions_first, weighted};
 use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
-use super::store::horizon::Expiry;
-use super::store::side::{Arrived, Kept, KeptRows};
-use super::store::side_checkpoint::Side;
+use super::store::horizon::HorizonEviction;
+use super::store::side::{InputRows, SideStore, StoredRows};
+use super::store::side_checkpoint::SideLayout;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogJoinSpec, OperatorNode};
 use crate::hash::hash_keys;
-use crate::operator::AT_ONCE;
-use crate::operator::{Operator, OperatorContext, Output};
+use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -38,12 +37,12 @@ use crate::{Error, Result};
 ///
 /// State: the keyed deltas `left` and `right`, version 1. Columns: those of the input, the
 /// multiplicity if the side has retractions, and the match count if it is tracked. Also the
-/// [`Backlog`] and, with a horizon, [`Passed`](crate::state::table::watermarks::Passed).
+/// [`Backlog`] and, with a horizon, [`KeyGroupWatermarks`](crate::state::table::watermarks::KeyGroupWatermarks).
 pub(crate) struct ChangelogJoin {
     shape: JoinShape,
     keys: [Vec<usize>; 2],
     equal_nulls: bool,
-    sides: [Kept; 2],
+    sides: [SideStore; 2],
     has_ended: [bool; 2],
     key_groups: u16,
     probing: Option<Probing>,
@@ -54,13 +53,13 @@ pub(crate) struct ChangelogJoin {
     is_ending: bool,
     /// The latest processing time.
     now: TimestampMs,
-    expiry: Option<Expiry>,
+    eviction: Option<HorizonEviction>,
 }
 
 /// A batch that is being joined.
 struct Probing {
     side: usize,
-    arrived: Arrived,
+    incoming: InputRows,
     /// The output for its rows with NULL keys, which cannot match.
     alone: Option<Batch>,
     /// The number of matches of each row, if the side is tracked.
@@ -89,9 +88,9 @@ impl ChangelogJoin {
     ) -> Result<Self> {
         let shape = JoinShape::new(node, spec.join_type, &spec.on, spec.filter.as_ref())?
             .with_equal_nulls(spec.equal_nulls);
-        let kept = |side: usize| {
+        let store = |side: usize| {
             let is_tracked = shape.roles[side].is_tracked();
-            Kept::new(
+            SideStore::new(
                 side,
                 &node.inputs[side],
                 spec.inputs[side],
@@ -100,13 +99,13 @@ impl ChangelogJoin {
             )
         };
         let keys = <[_; 2]>::from(spec.on.iter().copied().unzip::<_, _, Vec<_>, Vec<_>>());
-        let sides = [kept(0)?, kept(1)?];
+        let sides = [store(0)?, store(1)?];
         Ok(Self {
             counting: Counting::new(&shape, spec.filter.as_ref(), &sides[1]),
             repeats: Repeats::default(),
             sides,
             shape,
-            expiry: spec.horizon.map(|horizon| Expiry::new(horizon, &keys, context)),
+            eviction: spec.horizon.map(|horizon| HorizonEviction::new(horizon, &keys, context)),
             keys,
             equal_nulls: spec.equal_nulls,
             has_ended: [false; 2],
@@ -143,26 +142,26 @@ impl ChangelogJoin {
     /// upsert consumer sees the new row last.
     fn begin(&mut self, out: &mut Output) -> Result<()> {
         let Some((side, batch, hashes)) = self.next_rows()? else { return Ok(()) };
-        let (arrived, alone) = self.admit(side, batch, hashes, out)?;
-        self.prepare_counts(side, &arrived)?;
-        let arrived = self.sides[side].count(arrived, self.now)?;
-        let partners = &self.sides[side].partners;
-        let had_partner = |row: usize| partners[arrived.ids[row] as usize] > 0;
-        self.emit_alone(side, &arrived, -1, had_partner, out)?;
-        let rows = arrived.rows.num_rows();
+        let (incoming, alone) = self.admit(side, batch, hashes, out)?;
+        self.prepare_counts(side, &incoming)?;
+        let incoming = self.sides[side].count(incoming, self.now)?;
+        let matches = &self.sides[side].matches;
+        let had_match = |row: usize| matches[incoming.ids[row] as usize] > 0;
+        self.emit_alone(side, &incoming, -1, had_match, out)?;
+        let rows = incoming.rows.num_rows();
         let mut found = vec![0; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
         let rest = if self.is_counting() {
-            Rest::Review(self.count_matches(side, &arrived, &mut found)?)
+            Rest::Review(self.count_matches(side, &incoming, &mut found)?)
         } else {
             Rest::Pairs(Cursor::default(), 0)
         };
-        self.probing = Some(Probing { side, arrived, alone, found, rest });
+        self.probing = Some(Probing { side, incoming, alone, found, rest });
         Ok(())
     }
 
     /// Emits the output for about one batch of candidates, or stores the rows if none are left.
     fn probe(&mut self, mut probing: Probing, out: &mut Output) -> Result<()> {
-        let (side, hashes) = (probing.side, &probing.arrived.hashes);
+        let (side, hashes) = (probing.side, &probing.incoming.hashes);
         match &mut probing.rest {
             Rest::Pairs(cursor, formed) => {
                 let find = |row: usize, pairs: &mut Pairs| {
@@ -171,7 +170,7 @@ impl ChangelogJoin {
                 if let Some(mut pairs) = cursor.next(hashes.len(), find) {
                     *formed += pairs.len();
                     self.backlog.candidates += pairs.len();
-                    self.settle(side, &probing.arrived, &mut pairs, &mut probing.found, out)?;
+                    self.settle(side, &probing.incoming, &mut pairs, &mut probing.found, out)?;
                     self.probing = Some(probing);
                     return Ok(());
                 }
@@ -184,12 +183,12 @@ impl ChangelogJoin {
             }
             Rest::Review(_) => {}
         }
-        let Probing { arrived, alone, found, .. } = probing;
-        self.emit_alone(side, &arrived, 1, |row| found[row] > 0, out)?;
+        let Probing { incoming, alone, found, .. } = probing;
+        self.emit_alone(side, &incoming, 1, |row| found[row] > 0, out)?;
         if let Some(alone) = alone {
             out.push(alone)?;
         }
-        self.keep(side, arrived, found)
+        self.keep(side, incoming, found)
     }
 
     /// Returns whether a side has ended and all its rows are joined.
@@ -205,10 +204,10 @@ impl ChangelogJoin {
         batch: Batch,
         hashes: Vec<u64>,
         out: &mut Output,
-    ) -> Result<(Arrived, Option<Batch>)> {
+    ) -> Result<(InputRows, Option<Batch>)> {
         let mut alone = None;
-        let mut batch = match &mut self.expiry {
-            Some(expiry) => expiry.admit(side, batch)?,
+        let mut batch = match &mut self.eviction {
+            Some(eviction) => eviction.admit(side, batch)?,
             None => batch,
         };
         let keys = self.keys[side].iter().copied().filter(|_| !self.equal_nulls);
@@ -235,27 +234,27 @@ impl ChangelogJoin {
             hash_keys(&rows, &self.keys[side])?
         };
         let weights = weights.map(|weights| weights.values().to_vec());
-        Ok((Arrived { rows, hashes, weights, ids: Vec::new() }, alone))
+        Ok((InputRows { rows, hashes, weights, ids: Vec::new() }, alone))
     }
 
     /// Emits the probing rows of this `weight` that appear alone.
     fn emit_alone(
         &self,
         side: usize,
-        arrived: &Arrived,
+        incoming: &InputRows,
         weight: i8,
-        has_partner: impl Fn(usize) -> bool,
+        has_match: impl Fn(usize) -> bool,
         out: &mut Output,
     ) -> Result<()> {
         let role = self.shape.roles[side];
-        if !role.is_tracked() || (weight < 0 && arrived.weights.is_none()) {
+        if !role.is_tracked() || (weight < 0 && incoming.weights.is_none()) {
             return Ok(());
         }
         for mark in [false, true].into_iter().filter(|mark| role.is_alone(*mark)) {
-            let comes = |row| Some(arrived.weight(row) == weight && has_partner(row) == mark);
-            let mask: BooleanArray = (0..arrived.rows.num_rows()).map(comes).collect();
+            let comes = |row| Some(incoming.weight(row) == weight && has_match(row) == mark);
+            let mask: BooleanArray = (0..incoming.rows.num_rows()).map(comes).collect();
             if mask.true_count() > 0 {
-                let rows = filter_record_batch(&arrived.rows, &mask)
+                let rows = filter_record_batch(&incoming.rows, &mask)
                     .map_err(|error| Error::compute("divide the rows of a join", error))?;
                 out.push(weighted(
                     self.shape.marked(self.shape.alone(side, &rows)?, mark)?,
@@ -270,27 +269,27 @@ impl ChangelogJoin {
     fn settle(
         &mut self,
         side: usize,
-        arrived: &Arrived,
+        incoming: &InputRows,
         pairs: &mut Pairs,
         found: &mut [u32],
         out: &mut Output,
     ) -> Result<()> {
         self.sides[1 - side].mark(&pairs.stored);
         let (other, shape) = (1 - side, &self.shape);
-        let kept = &mut self.sides[other];
+        let store = &mut self.sides[other];
         let decoded;
-        let (table, ids) = match &kept.rows {
-            KeptRows::Appended(appended) => (&appended.table, None),
-            KeptRows::Counted(counted) => {
+        let (table, ids) = match &store.rows {
+            StoredRows::AppendOnly(appended) => (&appended.table, None),
+            StoredRows::Counted(counted) => {
                 decoded = counted.decode(pairs)?;
                 (&decoded.0, Some(&decoded.1))
             }
         };
-        shape.verify(side, &arrived.rows, table, pairs)?;
+        shape.verify(side, &incoming.rows, table, pairs)?;
         let joined = if shape.emits_pairs() && !pairs.is_empty() {
             Some(changed(
-                shape.assemble(side, &arrived.rows, table, pairs)?,
-                arrived,
+                shape.assemble(side, &incoming.rows, table, pairs)?,
+                incoming,
                 &pairs.probe,
             )?)
         } else {
@@ -299,23 +298,23 @@ impl ChangelogJoin {
         let mut copies: Option<Vec<usize>> = None;
         if let Some(ids) = ids {
             pairs.stored.iter_mut().for_each(|stored| *stored = ids[*stored as usize]);
-            copies = Some(pairs.stored.iter().map(|id| kept.copies(*id)).collect());
+            copies = Some(pairs.stored.iter().map(|id| store.copies(*id)).collect());
         }
-        let turned = if kept.is_tracked {
-            count_partners(arrived, pairs, &mut kept.partners)
+        let transitions = if store.is_tracked {
+            update_match_counts(incoming, pairs, &mut store.matches)
         } else {
-            Turned::default()
+            Transitions::default()
         };
         if !found.is_empty() {
             for (pair, row) in pairs.probe.iter().enumerate() {
                 found[*row as usize] += copies.as_ref().map_or(1, |copies| copies[pair] as u32);
             }
         }
-        self.emit_turned(other, &turned, -1, out)?;
+        self.emit_transitions(other, &transitions, -1, out)?;
         if let Some(joined) = joined {
             self.repeats.push(joined, copies, out)?;
         }
-        self.emit_turned(other, &turned, 1, out)
+        self.emit_transitions(other, &transitions, 1, out)
     }
 
     /// Returns whether rows of a side must be stored, because they can still match or be retracted.
@@ -324,33 +323,33 @@ impl ChangelogJoin {
     }
 
     /// Stores the rows that are still needed.
-    fn keep(&mut self, side: usize, mut arrived: Arrived, mut found: Vec<u32>) -> Result<()> {
+    fn keep(&mut self, side: usize, mut incoming: InputRows, mut found: Vec<u32>) -> Result<()> {
         if !self.keeps(side) {
             return Ok(());
         }
         // Without retractions, one match is final.
         let is_settled = matches!(self.shape.roles[side], Role::Semi | Role::Anti | Role::Mark)
-            && !self.sides.iter().any(Kept::retracts);
+            && !self.sides.iter().any(SideStore::retracts);
         if is_settled && found.iter().any(|found| *found > 0) {
             let rest = (0..found.len() as u32).filter(|row| found[*row as usize] == 0);
-            arrived = arrived.take(&rest.collect::<Vec<_>>())?;
+            incoming = incoming.take(&rest.collect::<Vec<_>>())?;
             found.retain(|found| *found == 0);
         }
-        self.sides[side].keep(&arrived, &found, self.now)?;
-        self.index_kept(side, &arrived)
+        self.sides[side].keep(&incoming, &found, self.now)?;
+        self.index_stored(side, &incoming)
     }
 
     /// Visits the stored rows of both sides, with their layout.
     fn each_side(
         &mut self,
-        mut visit: impl FnMut(&mut Kept, &mut Backlog, Side<'_>) -> Result<()>,
+        mut visit: impl FnMut(&mut SideStore, &mut Backlog, SideLayout<'_>) -> Result<()>,
     ) -> Result<()> {
-        self.sides.iter_mut().enumerate().try_for_each(|(number, kept)| {
+        self.sides.iter_mut().enumerate().try_for_each(|(number, store)| {
             let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
             visit(
-                kept,
+                store,
                 &mut self.backlog,
-                Side { number, schema, keys, key_groups: self.key_groups },
+                SideLayout { number, schema, keys, key_groups: self.key_groups },
             )
         })
     }
@@ -373,8 +372,8 @@ impl Operator for ChangelogJoin {
 
     /// A row can match one of any age, so only the final watermark is forwarded.
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        if let Some(expiry) = self.expiry.as_mut().filter(|_| self.backlog.batches.is_empty()) {
-            expiry.advance(watermark, &mut self.sides)?;
+        if let Some(eviction) = self.eviction.as_mut().filter(|_| self.backlog.batches.is_empty()) {
+            eviction.advance(watermark, &mut self.sides)?;
         }
         self.is_ending |= watermark == Watermark::MAX;
         self.resume(out)?;
@@ -397,7 +396,7 @@ impl Operator for ChangelogJoin {
     fn next_timer(&self) -> Option<TimestampMs> {
         self.sides
             .iter()
-            .filter_map(Kept::next_sweep)
+            .filter_map(SideStore::next_sweep)
             .chain(self.backlog.batches.front().map(|_| AT_ONCE))
             .min()
     }
@@ -429,31 +428,32 @@ impl Operator for ChangelogJoin {
     }
 
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
-        self.expiry.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
-        let write = if self.has_ended == [true; 2] { Kept::write_nothing } else { Kept::write };
-        self.each_side(|kept, backlog, side| {
+        self.eviction.iter().try_for_each(|it| it.late_filter.watermarks.write(writer))?;
+        let write =
+            if self.has_ended == [true; 2] { SideStore::write_nothing } else { SideStore::write };
+        self.each_side(|store, backlog, side| {
             backlog.write(side, writer)?;
-            write(kept, side, writer)
+            write(store, side, writer)
         })
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.expiry.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
-        self.each_side(|kept, backlog, side| {
+        self.eviction.iter_mut().try_for_each(|it| it.late_filter.watermarks.restore(state))?;
+        self.each_side(|store, backlog, side| {
             backlog.read(side, state)?;
-            kept.read(side, state)
+            store.read(side, state)
         })
     }
 
     fn memory_bytes(&self) -> usize {
-        self.sides.iter().map(Kept::memory_bytes).sum::<usize>()
+        self.sides.iter().map(SideStore::memory_bytes).sum::<usize>()
             + self.backlog.memory_bytes()
             + self.counting.as_ref().map_or(0, |counting| counting.counts.memory_bytes())
     }
 
     fn counts(&self) -> Counts {
-        let expired_retractions = self.sides.iter().map(Kept::expired_retractions).sum();
-        let late_rows = self.expiry.as_ref().map_or(0, |it| it.lateness.counts.late_rows);
+        let expired_retractions = self.sides.iter().map(SideStore::expired_retractions).sum();
+        let late_rows = self.eviction.as_ref().map_or(0, |it| it.late_filter.counts.late_rows);
         Counts { late_rows, expired_retractions, ..Counts::default() }
     }
 }

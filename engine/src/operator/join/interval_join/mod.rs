@@ -15,14 +15,14 @@ use super::probe::pairs::Pairs;
 use super::probe::shape::{JoinShape, Marked, Role};
 use super::store::backlog::{Backlog, CANDIDATES_AT_ONCE};
 use super::store::checkpoint::{self, SideWriter};
-use super::store::side_checkpoint::Side;
-use super::store::table::Table;
+use super::store::side_checkpoint::SideLayout;
+use super::store::table::RowTable;
 use crate::batch::Batch;
 use crate::graph::{IntervalJoinSpec, OperatorNode};
 use crate::hash::hash_keys;
 use crate::operator::{AT_ONCE, Operator, OperatorContext, Output};
-use crate::state::table::lists::Saved;
-use crate::state::table::watermarks::Passed;
+use crate::state::table::lists::ListProgress;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -38,7 +38,7 @@ const SLICE_MS_MIN: i64 = 1000;
 /// probes the slices that its interval overlaps, and a slice is dropped whole once the watermark
 /// rules out further matches. Rows at or below the watermark are late: dropped and counted.
 ///
-/// State: the keyed tables `left` and `right` (see [`SideWriter`]), the [`Backlog`] and [`Passed`].
+/// State: the keyed tables `left` and `right` (see [`SideWriter`]), the [`Backlog`] and [`KeyGroupWatermarks`].
 #[derive(Debug)]
 pub(crate) struct IntervalJoin {
     shape: JoinShape,
@@ -49,13 +49,13 @@ pub(crate) struct IntervalJoin {
     reach: [(i64, i64); 2],
     slice: i64,
     sides: [BTreeMap<i64, SliceRows>; 2],
-    passed: Passed,
+    watermarks: KeyGroupWatermarks,
     late_rows: u64,
     writers: [SideWriter; 2],
     probing: Option<Probing>,
     backlog: Backlog,
     /// A watermark that arrived after the backlog and waits for it.
-    held: Option<Watermark>,
+    pending_watermark: Option<Watermark>,
     key_groups: u16,
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct IntervalJoin {
 #[derive(Debug)]
 struct Probing {
     side: usize,
-    arrived: Arrived,
+    incoming: InputRows,
     /// The slices of the other side that it has yet to probe.
     reached: Vec<i64>,
     /// The position in the last of these.
@@ -75,7 +75,7 @@ struct Probing {
 /// Rows of one side whose times fall into one slice.
 #[derive(Debug, Default)]
 struct SliceRows {
-    table: Table,
+    table: RowTable,
     /// The time of each row.
     times: Vec<i64>,
     /// Whether each row has matched; empty if the side is not tracked.
@@ -88,7 +88,7 @@ struct SliceRows {
 
 /// An input batch with its key hashes and times.
 #[derive(Debug)]
-struct Arrived {
+struct InputRows {
     rows: RecordBatch,
     hashes: Vec<u64>,
     times: ScalarBuffer<i64>,
@@ -122,27 +122,30 @@ impl IntervalJoin {
             slice: (length / SLICES).max(unit.of_ms(SLICE_MS_MIN)),
             unit,
             sides: [BTreeMap::new(), BTreeMap::new()],
-            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            watermarks: KeyGroupWatermarks::new(
+                context.key_groups.clone(),
+                context.key_group_count,
+            ),
             late_rows: 0,
             writers: SideWriter::both(context.key_group_count),
             probing: None,
             backlog: Backlog::default(),
-            held: None,
+            pending_watermark: None,
             key_groups: context.key_group_count,
         })
     }
 
-    fn side(&self, number: usize) -> Side<'_> {
+    fn side(&self, number: usize) -> SideLayout<'_> {
         let (schema, keys) = (&self.shape.schemas[number], &self.keys[number]);
-        Side { number, schema, keys, key_groups: self.key_groups }
+        SideLayout { number, schema, keys, key_groups: self.key_groups }
     }
 
     fn now(&self) -> i64 {
-        self.unit.of_ms(self.passed.for_all())
+        self.unit.of_ms(self.watermarks.minimum())
     }
 
     /// Removes late rows, and rows that cannot match because of a NULL.
-    fn admit(&mut self, side: usize, rows: &RecordBatch, out: &mut Output) -> Result<Arrived> {
+    fn admit(&mut self, side: usize, rows: &RecordBatch, out: &mut Output) -> Result<InputRows> {
         let (mut rows, late) = self.without_late(side, rows)?;
         self.late_rows += late;
         let columns = self.keys[side].iter().copied().chain([self.times[side].column()]);
@@ -156,16 +159,16 @@ impl IntervalJoin {
         }
         let hashes = hash_keys(&rows, &self.keys[side])?;
         let times = self.times[side].values(&rows)?;
-        Ok(Arrived { rows, hashes, times })
+        Ok(InputRows { rows, hashes, times })
     }
 
     fn without_late(&self, side: usize, rows: &RecordBatch) -> Result<(RecordBatch, u64)> {
         let (now, column) = (self.now(), self.times[side]);
-        if self.passed.is_even() {
+        if self.watermarks.is_uniform() {
             return without_late(rows, column, |_, time| time <= now);
         }
         let hashes = hash_keys(rows, &self.keys[side])?;
-        let passed = |row: usize| self.unit.of_ms(self.passed.for_hash(hashes[row]));
+        let passed = |row: usize| self.unit.of_ms(self.watermarks.for_hash(hashes[row]));
         without_late(rows, column, |row, time| time <= passed(row))
     }
 
@@ -184,8 +187,8 @@ impl IntervalJoin {
     /// Begins to join the oldest rows of the backlog.
     fn begin(&mut self, out: &mut Output) -> Result<()> {
         let Some((side, batch)) = self.backlog.batches.pop_front() else { return Ok(()) };
-        let mut arrived = self.admit(side, batch.rows(), out)?;
-        let (all, numbers) = (arrived.rows.num_rows(), self.reached(side, &arrived.times));
+        let mut incoming = self.admit(side, batch.rows(), out)?;
+        let (all, numbers) = (incoming.rows.num_rows(), self.reached(side, &incoming.times));
         if all == 0 {
             return Ok(());
         }
@@ -195,32 +198,33 @@ impl IntervalJoin {
             reached.push(*number);
             tables.push(&slice.table);
         }
-        let rows = Table::probes_until(&tables, &arrived.hashes, CANDIDATES_AT_ONCE);
+        let rows = RowTable::probes_until(&tables, &incoming.hashes, CANDIDATES_AT_ONCE);
         if rows < all {
             self.backlog
                 .batches
-                .push_front((side, Batch::insert(arrived.rows.slice(rows, all - rows))));
-            arrived = arrived.take(&(0..rows as u32).collect::<Vec<_>>())?;
+                .push_front((side, Batch::insert(incoming.rows.slice(rows, all - rows))));
+            incoming = incoming.take(&(0..rows as u32).collect::<Vec<_>>())?;
         }
         let found = vec![false; if self.shape.roles[side].is_tracked() { rows } else { 0 }];
-        self.probing = Some(Probing { side, arrived, reached, cursor: Cursor::default(), found });
+        self.probing = Some(Probing { side, incoming, reached, cursor: Cursor::default(), found });
         Ok(())
     }
 
     /// Applies the pending watermark unless the backlog has earlier rows. Returns the output
     /// watermark.
     fn pass(&mut self, out: &mut Output) -> Result<Option<Watermark>> {
-        let Some(watermark) = self.held.take_if(|_| self.backlog.batches.is_empty()) else {
+        let Some(watermark) = self.pending_watermark.take_if(|_| self.backlog.batches.is_empty())
+        else {
             return Ok(None);
         };
-        self.passed.advance(watermark.0);
+        self.watermarks.advance(watermark.0);
         (0..2).try_for_each(|side| self.expire(side, out))?;
         Ok(Some(Watermark(watermark.0.saturating_sub(self.unit.to_ms(self.delay())))))
     }
 
     /// Joins the next candidates, and returns whether there were any.
     fn probe(&mut self, probing: &mut Probing, out: &mut Output) -> Result<bool> {
-        let Probing { side, arrived: Arrived { rows, hashes, times }, reached, cursor, found } =
+        let Probing { side, incoming: InputRows { rows, hashes, times }, reached, cursor, found } =
             probing;
         let (from, to) = self.reach[*side];
         while let Some(slice) =
@@ -252,47 +256,47 @@ impl IntervalJoin {
     fn keep(
         &mut self,
         side: usize,
-        arrived: &Arrived,
+        incoming: &InputRows,
         found: &[bool],
         out: &mut Output,
     ) -> Result<()> {
         let (now, (_, to)) = (self.now(), self.reach[side]);
         let role = self.shape.roles[side];
         let is_over = |time: i64| time.saturating_add(to) <= now;
-        let rows = &arrived.rows;
-        self.shape.settle_alone(side, rows, found, |row| is_over(arrived.times[row]), out)?;
+        let rows = &incoming.rows;
+        self.shape.settle_alone(side, rows, found, |row| is_over(incoming.times[row]), out)?;
         let is_settled =
-            |row: usize| is_over(arrived.times[row]) || (found_counts_once(role) && found[row]);
+            |row: usize| is_over(incoming.times[row]) || (found_counts_once(role) && found[row]);
         if !(0..rows.num_rows()).any(is_settled) {
-            return self.insert(side, arrived, found);
+            return self.insert(side, incoming, found);
         }
         let kept: Vec<u32> =
             (0..rows.num_rows()).filter(|row| !is_settled(*row)).map(|row| row as u32).collect();
         let found: Vec<bool> =
             kept.iter().filter_map(|row| found.get(*row as usize)).copied().collect();
-        let arrived = arrived.take(&kept)?;
-        self.insert(side, &arrived, &found)
+        let incoming = incoming.take(&kept)?;
+        self.insert(side, &incoming, &found)
     }
 
     /// Puts rows into the slices of their times.
-    fn insert(&mut self, side: usize, arrived: &Arrived, found: &[bool]) -> Result<()> {
+    fn insert(&mut self, side: usize, incoming: &InputRows, found: &[bool]) -> Result<()> {
         let slice_of = |time: i64| time.div_euclid(self.slice);
-        let (Some(first), Some(last)) = (arrived.times.iter().min(), arrived.times.iter().max())
+        let (Some(first), Some(last)) = (incoming.times.iter().min(), incoming.times.iter().max())
         else {
             return Ok(());
         };
         if slice_of(*first) == slice_of(*last) {
             let number = slice_of(*first);
-            return self.sides[side].entry(number).or_default().push(arrived, found);
+            return self.sides[side].entry(number).or_default().push(incoming, found);
         }
         let mut by_slice: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
-        for (row, time) in arrived.times.iter().enumerate() {
+        for (row, time) in incoming.times.iter().enumerate() {
             by_slice.entry(slice_of(*time)).or_default().push(row as u32);
         }
         for (number, rows) in by_slice {
             let found: Vec<bool> =
                 rows.iter().filter_map(|row| found.get(*row as usize)).copied().collect();
-            let part = arrived.take(&rows)?;
+            let part = incoming.take(&rows)?;
             self.sides[side].entry(number).or_default().push(&part, &found)?;
         }
         Ok(())
@@ -332,7 +336,7 @@ fn found_counts_once(role: Role) -> bool {
     matches!(role, Role::Semi | Role::Anti)
 }
 
-impl Arrived {
+impl InputRows {
     fn take(&self, rows: &[u32]) -> Result<Self> {
         let indices = UInt32Array::from_iter_values(rows.iter().copied());
         let taken = take_record_batch(&self.rows, &indices)
@@ -348,19 +352,19 @@ impl Arrived {
 impl SliceRows {
     /// Returns the rows and their marks. The whole slice is rewritten if a saved row has gained its
     /// first match.
-    fn for_snapshot(&mut self) -> (&mut Table, &[bool]) {
+    fn for_snapshot(&mut self) -> (&mut RowTable, &[bool]) {
         if !self.marks.starts_with(&self.saved_marks) {
-            self.table.saved = Saved::Nothing;
+            self.table.saved = ListProgress::Nothing;
         }
         self.saved_marks.clone_from(&self.marks);
         (&mut self.table, &self.marks)
     }
 
-    fn push(&mut self, arrived: &Arrived, found: &[bool]) -> Result<()> {
-        self.last = self.last.max(arrived.times.iter().max().copied());
-        self.times.extend_from_slice(&arrived.times);
+    fn push(&mut self, incoming: &InputRows, found: &[bool]) -> Result<()> {
+        self.last = self.last.max(incoming.times.iter().max().copied());
+        self.times.extend_from_slice(&incoming.times);
         self.marks.extend_from_slice(found);
-        self.table.push(&arrived.rows, &arrived.hashes)
+        self.table.push(&incoming.rows, &incoming.hashes)
     }
 
     fn memory_bytes(&self) -> usize {
@@ -388,7 +392,7 @@ impl Operator for IntervalJoin {
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        self.held = Some(watermark);
+        self.pending_watermark = Some(watermark);
         if watermark == Watermark::MAX {
             return self.resume(out).map(|()| watermark);
         }
@@ -409,7 +413,7 @@ impl Operator for IntervalJoin {
     }
 
     fn next_timer(&self) -> Option<TimestampMs> {
-        (!self.backlog.batches.is_empty() || self.held.is_some()).then_some(AT_ONCE)
+        (!self.backlog.batches.is_empty() || self.pending_watermark.is_some()).then_some(AT_ONCE)
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
@@ -419,9 +423,9 @@ impl Operator for IntervalJoin {
                 self.probing = Some(probing);
                 return Ok(());
             }
-            self.keep(probing.side, &probing.arrived, &probing.found, out)?;
+            self.keep(probing.side, &probing.incoming, &probing.found, out)?;
         }
-        let is_ending = self.held == Some(Watermark::MAX);
+        let is_ending = self.pending_watermark == Some(Watermark::MAX);
         if self.backlog.is_full() || is_ending && !self.backlog.batches.is_empty() {
             out.pause();
             self.begin(out)?;
@@ -437,11 +441,11 @@ impl Operator for IntervalJoin {
             self.writers[side].write(tables, &self.keys[side], writer)?;
             self.backlog.write(self.side(side), writer)?;
         }
-        self.passed.write(writer)
+        self.watermarks.write(writer)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.passed.restore(state)?;
+        self.watermarks.restore(state)?;
         for side in 0..2 {
             let mut backlog = Backlog::default();
             backlog.read(self.side(side), state)?;
@@ -451,7 +455,7 @@ impl Operator for IntervalJoin {
                 let hashes = hash_keys(&rows, &self.keys[side])?;
                 let times = self.times[side].values(&rows)?;
                 let found = if is_tracked { found } else { Vec::new() };
-                self.insert(side, &Arrived { rows, hashes, times }, &found)?;
+                self.insert(side, &InputRows { rows, hashes, times }, &found)?;
             }
         }
         Ok(())

@@ -47,14 +47,14 @@ mod tests {
 
     #[test]
     fn all_candidates_come_once_and_in_bounded_pieces() {
-        let partners = [0, 3, 50_000, 0, 9000, 9000, 1, 0];
-        let of = |row: usize| (0..partners[row]).map(move |stored| (row as u32, stored));
+        let matches = [0, 3, 50_000, 0, 9000, 9000, 1, 0];
+        let of = |row: usize| (0..matches[row]).map(move |stored| (row as u32, stored));
         let find = |row, pairs: &mut Pairs| of(row).for_each(|(row, it)| pairs.push(row, it));
         let (mut cursor, mut found) = (Cursor::default(), Vec::new());
-        while let Some(pairs) = cursor.next(partners.len(), find) {
+        while let Some(pairs) = cursor.next(matches.len(), find) {
             assert!(pairs.len() <= 2 * TARGET_BATCH_ROWS);
             found.extend(pairs.probe.into_iter().zip(pairs.stored));
         }
-        assert!(found.into_iter().eq((0..partners.len()).flat_map(of)));
+        assert!(found.into_iter().eq((0..matches.len()).flat_map(of)));
     }
 }

@@ -8,12 +8,11 @@ use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::physical_expr::PhysicalExprRef;
 
 use super::comparison::{Comparison, NullMask, is_plain};
-use crate::batch::columns::conform;
+use crate::batch::columns::cast_to_field;
 use crate::hash::hash_columns;
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
-use crate::work;
-use crate::{Error, Result};
+use crate::{Error, Result, work};
 
 const LEFT: usize = 0;
 const RIGHT: usize = 1;
@@ -143,7 +142,7 @@ impl MatchCounts {
     fn divide(&self, side: usize, rows: &RecordBatch) -> Result<Divided> {
         work::count(rows.num_rows());
         let keys = self.keys[side].iter().zip(&self.key_fields);
-        let keys = keys.map(|(key, field)| conform(evaluate(key, rows)?, field));
+        let keys = keys.map(|(key, field)| cast_to_field(evaluate(key, rows)?, field));
         let operands = self.comparison.operands[side].iter().map(|it| evaluate(it, rows));
         let columns: Vec<ArrayRef> = keys.chain(operands).collect::<Result<_>>()?;
         let (keys, operands) = columns.split_at(self.key_fields.len());

@@ -5,7 +5,7 @@ use std::ops::Range;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{interleave, take};
 
-use crate::operator::join::store::table::Table;
+use crate::operator::join::store::table::RowTable;
 use crate::{Error, Result};
 
 /// The number of a row in the table that is probed.
@@ -62,7 +62,7 @@ impl Pairs {
 
 /// A selection of rows from one or several batches, from which columns are gathered.
 #[derive(Debug)]
-pub(crate) struct Picked<'a> {
+pub(crate) struct SelectedRows<'a> {
     batches: Vec<&'a RecordBatch>,
     rows: Places,
 }
@@ -77,7 +77,7 @@ enum Places {
     Many(Vec<(usize, usize)>),
 }
 
-impl<'a> Picked<'a> {
+impl<'a> SelectedRows<'a> {
     /// Picks rows of a batch.
     pub(crate) fn of_batch(batch: &'a RecordBatch, rows: &[u32]) -> Self {
         let all = rows.len() == batch.num_rows()
@@ -92,7 +92,7 @@ impl<'a> Picked<'a> {
 
     /// Selects rows of a table. Gathering has a cost per batch, so batches without selected rows
     /// are omitted.
-    pub(crate) fn of_table(table: &'a Table, stored: &[Stored]) -> Self {
+    pub(crate) fn of_table(table: &'a RowTable, stored: &[Stored]) -> Self {
         let (mut batches, mut picked) = (Vec::new(), vec![None; table.batches().len()]);
         let (mut last, mut numbers) = (0, 0..0);
         let locate = |number: &Stored| {

@@ -12,13 +12,12 @@ use datafusion::physical_expr::utils::collect_columns;
 
 use super::keys::{equal, not_distinct};
 use super::match_counts::MatchCounts;
-use super::pairs::{Pairs, Picked, Stored};
+use super::pairs::{Pairs, SelectedRows, Stored};
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{OperatorNode, OperatorSpec};
 use crate::operator::Output;
-use crate::operator::join::store::table::Table;
-use crate::work;
-use crate::{Error, Result};
+use crate::operator::join::store::table::RowTable;
+use crate::{Error, Result, work};
 
 /// How the rows of one side appear in the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,11 +46,11 @@ impl Role {
     }
 
     /// Returns whether a row is emitted alone, given whether it has a match.
-    pub(crate) fn is_alone(self, has_partner: bool) -> bool {
+    pub(crate) fn is_alone(self, has_match: bool) -> bool {
         match self {
             Self::Inner => false,
-            Self::Outer | Self::Anti => !has_partner,
-            Self::Semi => has_partner,
+            Self::Outer | Self::Anti => !has_match,
+            Self::Semi => has_match,
             Self::Mark => true,
         }
     }
@@ -136,21 +135,21 @@ impl JoinShape {
         &self,
         side: usize,
         rows: &RecordBatch,
-        table: &Table,
+        table: &RowTable,
         pairs: &mut Pairs,
     ) -> Result<()> {
         work::count(pairs.len());
         for (probe_key, stored_key) in self.keys[side].iter().zip(&self.keys[1 - side]) {
-            let probe = Picked::of_batch(rows, &pairs.probe).column(*probe_key)?;
-            let stored = Picked::of_table(table, &pairs.stored).column(*stored_key)?;
+            let probe = SelectedRows::of_batch(rows, &pairs.probe).column(*probe_key)?;
+            let stored = SelectedRows::of_table(table, &pairs.stored).column(*stored_key)?;
             let compare = if self.equal_nulls { not_distinct } else { equal };
             pairs.retain(&compare(&probe, &stored)?);
         }
         if let Some(filter) = &self.filter
             && !pairs.is_empty()
         {
-            let probe = Picked::of_batch(rows, &pairs.probe);
-            let stored = Picked::of_table(table, &pairs.stored);
+            let probe = SelectedRows::of_batch(rows, &pairs.probe);
+            let stored = SelectedRows::of_table(table, &pairs.stored);
             let [left, right] = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
             pairs.retain(&filter.evaluate(left, right, pairs.len())?);
         }
@@ -162,11 +161,11 @@ impl JoinShape {
         &self,
         side: usize,
         rows: &RecordBatch,
-        table: &Table,
+        table: &RowTable,
         pairs: &Pairs,
     ) -> Result<RecordBatch> {
-        let probe = Picked::of_batch(rows, &pairs.probe);
-        let stored = Picked::of_table(table, &pairs.stored);
+        let probe = SelectedRows::of_batch(rows, &pairs.probe);
+        let stored = SelectedRows::of_table(table, &pairs.stored);
         let sides = if side == 0 { [&probe, &stored] } else { [&stored, &probe] };
         let mut columns = Vec::with_capacity(self.output.fields().len());
         for (schema, picked) in self.schemas.iter().zip(sides) {
@@ -198,8 +197,8 @@ impl JoinShape {
     }
 
     /// In a mark join, sets the mark column of rows from [`alone`](Self::alone).
-    pub(crate) fn marked(&self, rows: RecordBatch, has_partner: bool) -> Result<RecordBatch> {
-        if !has_partner || !self.roles.contains(&Role::Mark) {
+    pub(crate) fn marked(&self, rows: RecordBatch, has_match: bool) -> Result<RecordBatch> {
+        if !has_match || !self.roles.contains(&Role::Mark) {
             return Ok(rows);
         }
         let (_, mut columns, count) = rows.into_parts();
@@ -212,7 +211,7 @@ impl JoinShape {
     pub(crate) fn stored_alone(
         &self,
         side: usize,
-        table: &Table,
+        table: &RowTable,
         stored: &[Stored],
     ) -> Result<RecordBatch> {
         self.alone(side, &table.gather(&self.schemas[side], stored)?)
@@ -280,7 +279,7 @@ impl JoinShape {
     pub(crate) fn settle_table(
         &self,
         side: usize,
-        table: &Table,
+        table: &RowTable,
         marks: &[bool],
         out: &mut Output,
     ) -> Result<()> {
@@ -300,7 +299,7 @@ impl JoinShape {
 /// tracked.
 #[derive(Debug)]
 pub(crate) struct Marked<'a> {
-    pub(crate) table: &'a Table,
+    pub(crate) table: &'a RowTable,
     pub(crate) marks: &'a mut [bool],
 }
 
@@ -358,8 +357,8 @@ impl PairFilter {
 
     fn evaluate(
         &self,
-        left: &Picked<'_>,
-        right: &Picked<'_>,
+        left: &SelectedRows<'_>,
+        right: &SelectedRows<'_>,
         count: usize,
     ) -> Result<BooleanArray> {
         let columns = self.columns.iter().map(|index| match index.checked_sub(self.left_columns) {

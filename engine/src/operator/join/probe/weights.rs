@@ -6,7 +6,7 @@ use hashbrown::HashSet;
 use crate::Result;
 use crate::batch::Batch;
 use crate::hash::hash_columns;
-use crate::operator::join::store::side::Arrived;
+use crate::operator::join::store::side::InputRows;
 
 /// Creates a batch in which every row has the same weight.
 pub(crate) fn weighted(rows: RecordBatch, weight: i8) -> Result<Batch> {
@@ -18,11 +18,11 @@ pub(crate) fn weighted(rows: RecordBatch, weight: i8) -> Result<Batch> {
 }
 
 /// Gives pairs the weights of their probing rows.
-pub(crate) fn changed(rows: RecordBatch, arrived: &Arrived, probes: &[u32]) -> Result<Batch> {
-    if arrived.weights.is_none() {
+pub(crate) fn changed(rows: RecordBatch, incoming: &InputRows, probes: &[u32]) -> Result<Batch> {
+    if incoming.weights.is_none() {
         return Ok(Batch::insert(rows));
     }
-    let weights = probes.iter().map(|row| arrived.weight(*row as usize));
+    let weights = probes.iter().map(|row| incoming.weight(*row as usize));
     Batch::changes(rows, Int8Array::from_iter_values(weights))
 }
 

@@ -6,15 +6,15 @@ use std::time::Duration;
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 
-use super::table::Table;
+use super::table::RowTable;
 use crate::state::table::slots::ChangedSlots;
 use crate::state::table::ttl::{Ttl, take_times, with_times, without_times};
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// The rows of an append-only side. Dropping the oldest rows renumbers the others.
-pub(crate) struct AppendedRows {
-    pub(crate) table: Table,
+pub(crate) struct AppendOnlyRows {
+    pub(crate) table: RowTable,
     pub(crate) changed: ChangedSlots,
     ttl: Option<Ttl>,
     /// With a TTL, the arrival times in runs: the time of a run's first row, and the row number
@@ -22,7 +22,7 @@ pub(crate) struct AppendedRows {
     runs: VecDeque<(TimestampMs, usize)>,
 }
 
-impl AppendedRows {
+impl AppendOnlyRows {
     pub(crate) fn new(ttl: Option<Duration>) -> Self {
         let (table, changed, runs) = Default::default();
         Self { table, changed, ttl: ttl.map(Ttl::new), runs }

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use arrow::array::{AsArray, Int8Array};
 use arrow::datatypes::Int8Type;
 
-use super::side_checkpoint::Side;
+use super::side_checkpoint::SideLayout;
 use crate::batch::{Batch, record_batch};
-use crate::hash::hash_keys;
-use crate::hash::key_group;
+use crate::hash::{hash_keys, key_group};
 use crate::state::table::columns::with_column;
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
@@ -54,7 +53,7 @@ impl Backlog {
     }
 
     /// Writes the rows of a side. The interleaving of the two sides does not affect the result.
-    pub(crate) fn write(&self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
+    pub(crate) fn write(&self, side: SideLayout<'_>, writer: &mut StateWriter) -> Result<()> {
         for batch in self.of_side(side.number) {
             let (rows, weights) = batch.clone().into_parts();
             let weights = weights.unwrap_or_else(|| Int8Array::from_value(1, rows.num_rows()));
@@ -70,17 +69,17 @@ impl Backlog {
         Ok(())
     }
 
-    pub(crate) fn read(&mut self, side: Side<'_>, state: &StateReader) -> Result<()> {
+    pub(crate) fn read(&mut self, side: SideLayout<'_>, state: &StateReader) -> Result<()> {
         let name = NAMES[side.number];
-        let misfit = || Error::Restore {
+        let mismatch = || Error::Restore {
             what: format!("the {name} of a join"),
             reason: "its columns differ".to_owned(),
         };
         for saved in state.keyed(name, VERSION)? {
-            let (weights, columns) = saved.columns().split_last().ok_or_else(misfit)?;
-            let weights = weights.as_primitive_opt::<Int8Type>().ok_or_else(misfit)?;
+            let (weights, columns) = saved.columns().split_last().ok_or_else(mismatch)?;
+            let weights = weights.as_primitive_opt::<Int8Type>().ok_or_else(mismatch)?;
             let rows = record_batch(Arc::clone(side.schema), columns.to_vec(), saved.num_rows())
-                .map_err(|_| misfit())?;
+                .map_err(|_| mismatch())?;
             let retracts = weights.values().contains(&-1);
             let batch =
                 if retracts { Batch::changes(rows, weights.clone())? } else { Batch::insert(rows) };

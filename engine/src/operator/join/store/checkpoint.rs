@@ -5,11 +5,10 @@ use std::sync::Arc;
 use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::SchemaRef;
 
-use super::table::Table;
-use crate::hash::hash_keys;
-use crate::hash::key_group;
+use super::table::RowTable;
+use crate::hash::{hash_keys, key_group};
 use crate::state::table::columns::with_column;
-use crate::state::table::lists::Lists;
+use crate::state::table::lists::AppendLists;
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
 
@@ -21,25 +20,25 @@ pub(crate) const SIDES: [&str; 2] = ["left", "right"];
 
 /// Writes the tables of one side, each of which a watermark will drop whole.
 ///
-/// State: the keyed table `left` or `right`, version 1, written through [`Lists`]. Columns: those
+/// State: the keyed table `left` or `right`, version 1, written through [`AppendLists`]. Columns: those
 /// of the input, then whether the row has matched.
 #[derive(Debug)]
 pub(crate) struct SideWriter {
-    lists: Lists,
+    lists: AppendLists,
     key_groups: u16,
 }
 
 impl SideWriter {
     /// Creates the writers of both sides, for a job with `key_groups` key groups.
     pub(crate) fn both(key_groups: u16) -> [Self; 2] {
-        SIDES.map(|name| Self { lists: Lists::new(name, VERSION), key_groups })
+        SIDES.map(|name| Self { lists: AppendLists::new(name, VERSION), key_groups })
     }
 
     /// Writes the unsaved rows of tables, each with its match flags. The columns `keys` determine
     /// the key groups.
     pub(crate) fn write(
         &mut self,
-        mut tables: Vec<(&mut Table, &[bool])>,
+        mut tables: Vec<(&mut RowTable, &[bool])>,
         keys: &[usize],
         writer: &mut StateWriter,
     ) -> Result<()> {

@@ -3,14 +3,14 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 
-use super::side::Arrived;
-use super::table::Table;
-use crate::batch::columns::conform;
+use super::side::InputRows;
+use super::table::RowTable;
+use crate::batch::columns::cast_to_field;
 use crate::batch::record_batch;
 use crate::hash::hash_columns;
 use crate::operator::join::probe::pairs::Pairs;
 use crate::state::StateWriter;
-use crate::state::memory::hash_chains::Chains;
+use crate::state::memory::hash_chains::HashChains;
 use crate::state::memory::pages::Pages;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::time::TimestampMs;
@@ -25,7 +25,7 @@ pub(crate) struct CountedRows {
     /// The distinct rows.
     pub(crate) table: KeyedTable,
     /// The present rows, by key hash.
-    index: Chains,
+    index: HashChains,
     copies: Pages<Copies>,
     pub(crate) expired_retractions: u64,
     /// Scratch space for the current batch.
@@ -48,7 +48,7 @@ impl CountedRows {
         Self {
             schema: schema.clone(),
             table,
-            index: Chains::default(),
+            index: HashChains::default(),
             copies: Pages::default(),
             expired_retractions: 0,
             hashes: Vec::new(),
@@ -59,39 +59,39 @@ impl CountedRows {
     /// Applies a batch to the multiplicities. Returns the rows that affect the other side, with
     /// their numbers. An insertion that cancels a retraction, earlier or in the same batch, does
     /// not.
-    pub(crate) fn count(&mut self, arrived: Arrived, now: TimestampMs) -> Result<Arrived> {
-        self.intern(&arrived.rows)?;
+    pub(crate) fn count(&mut self, incoming: InputRows, now: TimestampMs) -> Result<InputRows> {
+        self.intern(&incoming.rows)?;
         self.table.mark(&self.ids);
         self.table.renew(&self.ids, now);
         for (row, id) in self.ids.iter().enumerate() {
             let count = &mut self.copies[*id as usize].count;
-            if *count == 0 && arrived.weight(row) < 0 && self.table.expires() {
+            if *count == 0 && incoming.weight(row) < 0 && self.table.expires() {
                 self.expired_retractions += 1;
                 continue;
             }
-            *count = count.checked_add(arrived.weight(row).into()).ok_or_else(|| {
+            *count = count.checked_add(incoming.weight(row).into()).ok_or_else(|| {
                 Error::Internal("a row of a join has more than 2^31 copies".to_owned())
             })?;
         }
-        let mut telling = Vec::with_capacity(self.ids.len());
+        let mut effective = Vec::with_capacity(self.ids.len());
         for (row, id) in self.ids.iter().enumerate() {
             let copies = &mut self.copies[*id as usize];
             let missing = copies.count.max(0) - copies.joined;
-            let weight = i32::from(arrived.weight(row));
+            let weight = i32::from(incoming.weight(row));
             if missing.signum() != weight {
                 continue;
             }
             if copies.joined == 0 {
-                self.index.insert(*id, arrived.hashes[row]);
+                self.index.insert(*id, incoming.hashes[row]);
             }
             copies.joined += weight;
             if copies.joined == 0 {
                 self.index.remove(*id);
             }
-            telling.push(row as u32);
+            effective.push(row as u32);
         }
-        let ids = telling.iter().map(|row| self.ids[*row as usize]).collect();
-        Ok(Arrived { ids, ..arrived.take(&telling)? })
+        let ids = effective.iter().map(|row| self.ids[*row as usize]).collect();
+        Ok(InputRows { ids, ..incoming.take(&effective)? })
     }
 
     fn intern(&mut self, rows: &RecordBatch) -> Result<()> {
@@ -128,10 +128,10 @@ impl CountedRows {
 
     /// Decodes the stored rows of `pairs` into a table, and points the pairs at it. Also returns
     /// the original row numbers.
-    pub(crate) fn decode(&self, pairs: &mut Pairs) -> Result<(Table, Vec<u32>)> {
+    pub(crate) fn decode(&self, pairs: &mut Pairs) -> Result<(RowTable, Vec<u32>)> {
         let places = (0..pairs.len() as u32).collect();
         let ids = std::mem::replace(&mut pairs.stored, places);
-        let mut table = Table::default();
+        let mut table = RowTable::default();
         table.push(&self.rows(&ids)?, &vec![0; ids.len()])?;
         Ok((table, ids))
     }
@@ -139,7 +139,7 @@ impl CountedRows {
     /// Returns rows by their numbers.
     pub(crate) fn rows(&self, ids: &[u32]) -> Result<RecordBatch> {
         let columns = self.table.keys(ids)?.into_iter().zip(self.schema.fields());
-        let columns = columns.map(|(column, field)| conform(column, field));
+        let columns = columns.map(|(column, field)| cast_to_field(column, field));
         let columns = columns.collect::<Result<_>>()?;
         record_batch(self.schema.clone(), columns, ids.len())
             .map_err(|error| Error::compute("read the rows of a join", error))

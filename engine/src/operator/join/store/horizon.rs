@@ -2,13 +2,13 @@
 
 use arrow::compute::max;
 
-use super::side::{Kept, KeptRows};
+use super::side::{SideStore, StoredRows};
 use crate::Result;
 use crate::batch::Batch;
 use crate::batch::columns::milliseconds;
 use crate::graph::Horizon;
 use crate::operator::OperatorContext;
-use crate::operator::late_rows::Lateness;
+use crate::operator::late_rows::LateRowFilter;
 use crate::time::{TimestampMs, Watermark};
 
 /// Smaller sides are not checked.
@@ -16,34 +16,38 @@ const ROWS_MIN: usize = 1 << 16;
 
 /// Evicts rows that can no longer match, whenever the side has doubled in size. A row of the other
 /// side is late only if it could have matched an evicted row.
-pub(crate) struct Expiry {
+pub(crate) struct HorizonEviction {
     horizon: Horizon,
-    pub(crate) lateness: Lateness,
+    pub(crate) late_filter: LateRowFilter,
     /// The number of rows left after the last eviction.
     kept: usize,
 }
 
-impl Expiry {
+impl HorizonEviction {
     pub(crate) fn new(horizon: Horizon, keys: &[Vec<usize>; 2], context: &OperatorContext) -> Self {
         let other = 1 - horizon.side;
         Self {
             horizon,
-            lateness: Lateness::new(&keys[other], horizon.times[other], context),
+            late_filter: LateRowFilter::new(&keys[other], horizon.times[other], context),
             kept: 0,
         }
     }
 
     /// Drops the rows that could have matched an evicted row.
     pub(crate) fn admit(&mut self, side: usize, batch: Batch) -> Result<Batch> {
-        if side == self.horizon.side || self.lateness.passed.for_some() == TimestampMs::MIN {
+        if side == self.horizon.side || self.late_filter.watermarks.maximum() == TimestampMs::MIN {
             return Ok(batch);
         }
-        self.lateness.admit(batch.rows()).map(Batch::insert)
+        self.late_filter.admit(batch.rows()).map(Batch::insert)
     }
 
-    pub(crate) fn advance(&mut self, watermark: Watermark, sides: &mut [Kept; 2]) -> Result<()> {
+    pub(crate) fn advance(
+        &mut self,
+        watermark: Watermark,
+        sides: &mut [SideStore; 2],
+    ) -> Result<()> {
         let Horizon { side, times, reach_ms } = self.horizon;
-        let KeptRows::Appended(appended) = &mut sides[side].rows else { return Ok(()) };
+        let StoredRows::AppendOnly(appended) = &mut sides[side].rows else { return Ok(()) };
         if appended.table.len() < ROWS_MIN.max(2 * self.kept) {
             return Ok(());
         }
@@ -54,7 +58,7 @@ impl Expiry {
             if reached_until > watermark.0 {
                 break;
             }
-            self.lateness.passed.advance(reached_until);
+            self.late_filter.watermarks.advance(reached_until);
             unreached += rows.num_rows();
         }
         appended.drop_first(unreached);

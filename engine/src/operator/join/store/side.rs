@@ -6,12 +6,12 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 
-use super::append_only::AppendedRows;
+use super::append_only::AppendOnlyRows;
 use super::backlog::probes_until;
 use super::checkpoint::SIDES;
 use super::counted::CountedRows;
 use super::side_checkpoint::VERSION;
-use super::table::Table;
+use super::table::RowTable;
 use crate::graph::ChangelogMode;
 use crate::operator::join::probe::pairs::Stored;
 use crate::state::memory::group_table::GroupTable;
@@ -21,7 +21,7 @@ use crate::time::TimestampMs;
 use crate::{Error, Result};
 
 /// An input batch with its key hashes and weights.
-pub(crate) struct Arrived {
+pub(crate) struct InputRows {
     pub(crate) rows: RecordBatch,
     /// The hash of each row's keys.
     pub(crate) hashes: Vec<u64>,
@@ -31,7 +31,7 @@ pub(crate) struct Arrived {
     pub(crate) ids: Vec<u32>,
 }
 
-impl Arrived {
+impl InputRows {
     /// Returns +1 for an insertion and -1 for a retraction.
     #[inline]
     pub(crate) fn weight(&self, row: usize) -> i8 {
@@ -63,21 +63,21 @@ pub(crate) fn take_rows(rows: &RecordBatch, places: &[u32]) -> Result<RecordBatc
 }
 
 /// The stored rows of one side, addressed by number.
-pub(crate) struct Kept {
-    pub(crate) rows: KeptRows,
+pub(crate) struct SideStore {
+    pub(crate) rows: StoredRows,
     /// The match count of each row; empty if the side is not tracked.
-    pub(crate) partners: Pages<u32>,
+    pub(crate) matches: Pages<u32>,
     pub(crate) is_tracked: bool,
 }
 
-pub(crate) enum KeptRows {
+pub(crate) enum StoredRows {
     /// An append-only input.
-    Appended(Box<AppendedRows>),
+    AppendOnly(Box<AppendOnlyRows>),
     /// An input with retractions.
     Counted(Box<CountedRows>),
 }
 
-impl Kept {
+impl SideStore {
     /// Creates an empty store. It counts matches if `is_tracked`, and rows expire after `ttl`.
     ///
     /// # Errors
@@ -90,7 +90,7 @@ impl Kept {
         ttl: Option<Duration>,
     ) -> Result<Self> {
         let rows = match changes {
-            ChangelogMode::AppendOnly => KeptRows::Appended(Box::new(AppendedRows::new(ttl))),
+            ChangelogMode::AppendOnly => StoredRows::AppendOnly(Box::new(AppendOnlyRows::new(ttl))),
             ChangelogMode::Retract => {
                 let table = KeyedTable::new(
                     SIDES[side],
@@ -98,27 +98,27 @@ impl Kept {
                     GroupTable::of_rows(schema.fields())?,
                     ttl,
                 );
-                KeptRows::Counted(Box::new(CountedRows::new(schema, table)))
+                StoredRows::Counted(Box::new(CountedRows::new(schema, table)))
             }
         };
-        Ok(Self { rows, partners: Pages::default(), is_tracked })
+        Ok(Self { rows, matches: Pages::default(), is_tracked })
     }
 
     /// Returns whether the input has retractions.
     pub(crate) fn retracts(&self) -> bool {
-        matches!(self.rows, KeptRows::Counted(_))
+        matches!(self.rows, StoredRows::Counted(_))
     }
 
     /// Returns the rows that affect the other side.
-    pub(crate) fn count(&mut self, arrived: Arrived, now: TimestampMs) -> Result<Arrived> {
+    pub(crate) fn count(&mut self, incoming: InputRows, now: TimestampMs) -> Result<InputRows> {
         match &mut self.rows {
-            KeptRows::Appended(_) => Ok(arrived),
-            KeptRows::Counted(counted) => {
-                let arrived = counted.count(arrived, now)?;
+            StoredRows::AppendOnly(_) => Ok(incoming),
+            StoredRows::Counted(counted) => {
+                let incoming = counted.count(incoming, now)?;
                 if self.is_tracked {
-                    self.partners.grow(counted.bound(), || 0);
+                    self.matches.grow(counted.bound(), || 0);
                 }
-                Ok(arrived)
+                Ok(incoming)
             }
         }
     }
@@ -126,49 +126,49 @@ impl Kept {
     /// Returns the number of retractions of expired rows.
     pub(crate) fn expired_retractions(&self) -> u64 {
         match &self.rows {
-            KeptRows::Appended(_) => 0,
-            KeptRows::Counted(counted) => counted.expired_retractions,
+            StoredRows::AppendOnly(_) => 0,
+            StoredRows::Counted(counted) => counted.expired_retractions,
         }
     }
 
     /// Returns the numbers of all present rows.
     pub(crate) fn numbers(&self) -> Vec<u32> {
         match &self.rows {
-            KeptRows::Appended(appended) => (0..appended.table.len() as u32).collect(),
-            KeptRows::Counted(counted) => counted.numbers(),
+            StoredRows::AppendOnly(appended) => (0..appended.table.len() as u32).collect(),
+            StoredRows::Counted(counted) => counted.numbers(),
         }
     }
 
     /// Returns the numbers of the rows that were [kept](Self::keep) last.
-    pub(crate) fn numbers_of_last(&self, arrived: &Arrived) -> Vec<u32> {
+    pub(crate) fn numbers_of_last(&self, incoming: &InputRows) -> Vec<u32> {
         match &self.rows {
-            KeptRows::Appended(appended) => {
+            StoredRows::AppendOnly(appended) => {
                 let end = appended.table.len() as u32;
-                (end - arrived.rows.num_rows() as u32..end).collect()
+                (end - incoming.rows.num_rows() as u32..end).collect()
             }
-            KeptRows::Counted(_) => arrived.ids.clone(),
+            StoredRows::Counted(_) => incoming.ids.clone(),
         }
     }
 
     /// Returns the multiplicity of a row.
     pub(crate) fn copies(&self, number: u32) -> usize {
         match &self.rows {
-            KeptRows::Appended(_) => 1,
-            KeptRows::Counted(counted) => counted.joined(number),
+            StoredRows::AppendOnly(_) => 1,
+            StoredRows::Counted(counted) => counted.joined(number),
         }
     }
 
     /// Gathers rows by their numbers, each once.
     pub(crate) fn gather(&self, schema: &SchemaRef, numbers: &[u32]) -> Result<RecordBatch> {
         match &self.rows {
-            KeptRows::Appended(appended) => appended.table.gather(schema, numbers),
-            KeptRows::Counted(counted) => counted.rows(numbers),
+            StoredRows::AppendOnly(appended) => appended.table.gather(schema, numbers),
+            StoredRows::Counted(counted) => counted.rows(numbers),
         }
     }
 
     /// Prepares the index for `probes` lookups.
     pub(crate) fn prepare(&mut self, probes: usize) {
-        if let KeptRows::Appended(appended) = &mut self.rows {
+        if let StoredRows::AppendOnly(appended) = &mut self.rows {
             appended.table.prepare(probes);
         }
     }
@@ -177,18 +177,18 @@ impl Kept {
     #[inline]
     pub(crate) fn find(&self, hash: u64, visit: impl FnMut(u32)) {
         match &self.rows {
-            KeptRows::Appended(appended) => appended.table.find(hash, visit),
-            KeptRows::Counted(counted) => counted.find(hash, visit),
+            StoredRows::AppendOnly(appended) => appended.table.find(hash, visit),
+            StoredRows::Counted(counted) => counted.find(hash, visit),
         }
     }
 
     /// Returns how many of `hashes` must be probed to find `candidates` pairs, or all of them.
     pub(crate) fn probes_until(&self, hashes: &[u64], candidates: usize) -> usize {
         match &self.rows {
-            KeptRows::Appended(appended) => {
-                Table::probes_until(&[&appended.table], hashes, candidates)
+            StoredRows::AppendOnly(appended) => {
+                RowTable::probes_until(&[&appended.table], hashes, candidates)
             }
-            KeptRows::Counted(_) => {
+            StoredRows::Counted(_) => {
                 probes_until(hashes, candidates, |hash, found| self.find(hash, |_| *found += 1))
             }
         }
@@ -198,33 +198,33 @@ impl Kept {
     pub(crate) fn mark(&mut self, rows: &[Stored]) {
         match &mut self.rows {
             _ if !self.is_tracked => {}
-            KeptRows::Appended(appended) => {
+            StoredRows::AppendOnly(appended) => {
                 for it in rows {
                     appended.changed.mark(*it);
                 }
             }
-            KeptRows::Counted(counted) => counted.table.mark(rows),
+            StoredRows::Counted(counted) => counted.table.mark(rows),
         }
     }
 
     /// Stores rows that were joined, with their match counts if the side is tracked.
     pub(crate) fn keep(
         &mut self,
-        arrived: &Arrived,
+        incoming: &InputRows,
         found: &[u32],
         now: TimestampMs,
     ) -> Result<()> {
         match &mut self.rows {
-            KeptRows::Appended(appended) => {
-                appended.push(&arrived.rows, &arrived.hashes, now)?;
+            StoredRows::AppendOnly(appended) => {
+                appended.push(&incoming.rows, &incoming.hashes, now)?;
                 for found in found {
-                    self.partners.push(*found);
+                    self.matches.push(*found);
                 }
             }
-            KeptRows::Counted(counted) => {
+            StoredRows::Counted(counted) => {
                 for (row, found) in found.iter().enumerate() {
-                    if arrived.weight(row) > 0 {
-                        self.partners[arrived.ids[row] as usize] = *found;
+                    if incoming.weight(row) > 0 {
+                        self.matches[incoming.ids[row] as usize] = *found;
                     }
                 }
                 counted.free_gone();
@@ -235,41 +235,41 @@ impl Kept {
 
     /// Drops append-only rows, which are no longer needed once the other side has ended.
     pub(crate) fn forget_appended(&mut self) {
-        if let KeptRows::Appended(appended) = &mut self.rows {
+        if let StoredRows::AppendOnly(appended) = &mut self.rows {
             appended.clear();
-            self.partners = Pages::default();
+            self.matches = Pages::default();
         }
     }
 
     /// Returns the time of the next TTL sweep.
     pub(crate) fn next_sweep(&self) -> Option<TimestampMs> {
         match &self.rows {
-            KeptRows::Appended(appended) => appended.next_sweep(),
-            KeptRows::Counted(counted) => counted.table.next_sweep(),
+            StoredRows::AppendOnly(appended) => appended.next_sweep(),
+            StoredRows::Counted(counted) => counted.table.next_sweep(),
         }
     }
 
     /// Drops the expired rows, without retracting their output.
     pub(crate) fn sweep(&mut self, now: TimestampMs) {
         match &mut self.rows {
-            KeptRows::Appended(appended) => {
+            StoredRows::AppendOnly(appended) => {
                 let dropped = appended.sweep(now);
                 if dropped > 0 {
                     let mut rest = Pages::default();
-                    (dropped..self.partners.len()).for_each(|row| rest.push(self.partners[row]));
-                    self.partners = rest;
+                    (dropped..self.matches.len()).for_each(|row| rest.push(self.matches[row]));
+                    self.matches = rest;
                 }
             }
-            KeptRows::Counted(counted) => counted.sweep(now),
+            StoredRows::Counted(counted) => counted.sweep(now),
         }
     }
 
     /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let rows = match &self.rows {
-            KeptRows::Appended(appended) => appended.table.memory_bytes(),
-            KeptRows::Counted(counted) => counted.memory_bytes(),
+            StoredRows::AppendOnly(appended) => appended.table.memory_bytes(),
+            StoredRows::Counted(counted) => counted.memory_bytes(),
         };
-        rows + self.partners.memory_bytes()
+        rows + self.matches.memory_bytes()
     }
 }

@@ -7,10 +7,9 @@ use arrow::datatypes::{DataType, Int32Type, SchemaRef, UInt32Type};
 
 use super::append_only::runs_of;
 use super::checkpoint::SIDES;
-use super::side::{Kept, KeptRows, take_rows};
+use super::side::{SideStore, StoredRows, take_rows};
 use crate::batch::{TARGET_BATCH_ROWS, record_batch};
-use crate::hash::hash_keys;
-use crate::hash::key_group;
+use crate::hash::{hash_keys, key_group};
 use crate::state::table::columns::with_column;
 use crate::state::{StateReader, StateWriter};
 use crate::{Error, Result};
@@ -18,11 +17,11 @@ use crate::{Error, Result};
 pub(crate) const VERSION: u16 = 1;
 /// The columns that follow those of the input.
 const COPIES: &str = "__copies";
-const PARTNERS: &str = "__partners";
+const MATCHES: &str = "__partners";
 
 /// The index, schema and keys of a side, which determine its state layout.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Side<'a> {
+pub(crate) struct SideLayout<'a> {
     pub(crate) number: usize,
     pub(crate) schema: &'a SchemaRef,
     pub(crate) keys: &'a [usize],
@@ -30,24 +29,24 @@ pub(crate) struct Side<'a> {
     pub(crate) key_groups: u16,
 }
 
-impl Kept {
+impl SideStore {
     /// Writes the changed rows with their counts, batch by batch and mostly without copying.
-    pub(crate) fn write(&mut self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
+    pub(crate) fn write(&mut self, side: SideLayout<'_>, writer: &mut StateWriter) -> Result<()> {
         let group = |hash: u64| key_group(hash, side.key_groups);
-        let with_partners = |rows: RecordBatch, numbers: &[u32]| {
+        let with_matches = |rows: RecordBatch, numbers: &[u32]| {
             if !self.is_tracked {
                 return Ok(rows);
             }
-            let partners = numbers.iter().map(|number| self.partners[*number as usize]);
-            with_column(rows, PARTNERS, Arc::new(UInt32Array::from_iter_values(partners)))
+            let matches = numbers.iter().map(|number| self.matches[*number as usize]);
+            with_column(rows, MATCHES, Arc::new(UInt32Array::from_iter_values(matches)))
         };
         match &mut self.rows {
-            KeptRows::Appended(appended) => {
-                let (void, changed) = appended.changed.take(appended.table.len());
-                writer.tombstones(SIDES[side.number], VERSION, &void)?;
+            StoredRows::AppendOnly(appended) => {
+                let (deleted, changed) = appended.changed.take(appended.table.len());
+                writer.tombstones(SIDES[side.number], VERSION, &deleted)?;
                 for (rows, first, numbers) in appended.table.by_batch(&changed) {
                     let places: Vec<u32> = numbers.iter().map(|number| number - first).collect();
-                    let rows = with_partners(take_rows(rows, &places)?, numbers)?;
+                    let rows = with_matches(take_rows(rows, &places)?, numbers)?;
                     let rows = appended.with_times(rows, numbers)?;
                     let hashes =
                         numbers.iter().map(|number| appended.table.hashes()[*number as usize]);
@@ -61,13 +60,13 @@ impl Kept {
                     )?;
                 }
             }
-            KeptRows::Counted(counted) => {
+            StoredRows::Counted(counted) => {
                 for ids in counted.take_changes(writer)?.chunks(TARGET_BATCH_ROWS) {
                     let rows = counted.rows(ids)?;
                     let groups = hash_keys(&rows, side.keys)?.into_iter().map(group).collect();
                     let copies =
                         Int32Array::from_iter_values(ids.iter().map(|id| counted.copies(*id)));
-                    let rows = with_partners(with_column(rows, COPIES, Arc::new(copies))?, ids)?;
+                    let rows = with_matches(with_column(rows, COPIES, Arc::new(copies))?, ids)?;
                     counted.table.save(ids, rows, groups, writer)?;
                 }
             }
@@ -76,38 +75,42 @@ impl Kept {
     }
 
     /// Takes an empty snapshot, deleting all saved rows.
-    pub(crate) fn write_nothing(&mut self, side: Side<'_>, writer: &mut StateWriter) -> Result<()> {
+    pub(crate) fn write_nothing(
+        &mut self,
+        side: SideLayout<'_>,
+        writer: &mut StateWriter,
+    ) -> Result<()> {
         match &mut self.rows {
-            KeptRows::Appended(appended) => {
+            StoredRows::AppendOnly(appended) => {
                 writer.tombstones(SIDES[side.number], VERSION, &appended.changed.take(0).0)
             }
-            KeptRows::Counted(counted) => counted.table.save_nothing(writer),
+            StoredRows::Counted(counted) => counted.table.save_nothing(writer),
         }
     }
 
     /// Restores the rows.
-    pub(crate) fn read(&mut self, side: Side<'_>, state: &StateReader) -> Result<()> {
+    pub(crate) fn read(&mut self, side: SideLayout<'_>, state: &StateReader) -> Result<()> {
         let (is_tracked, retracts) = (self.is_tracked, self.retracts());
-        let split = |rows| Saved::new(side, &rows, retracts, is_tracked);
+        let split = |rows| RestoredRows::new(side, &rows, retracts, is_tracked);
         match &mut self.rows {
-            KeptRows::Appended(appended) => {
+            StoredRows::AppendOnly(appended) => {
                 for (time, rows) in runs_of(state.keyed(SIDES[side.number], VERSION)?)? {
                     let saved = split(rows)?;
                     appended.table.push(&saved.rows, &saved.hashes)?;
-                    saved.partners.iter().for_each(|count| self.partners.push(*count));
+                    saved.matches.iter().for_each(|count| self.matches.push(*count));
                     if let Some(time) = time {
                         appended.end_run(time);
                     }
                 }
             }
-            KeptRows::Counted(counted) => {
+            StoredRows::Counted(counted) => {
                 for (times, rows) in counted.table.saved(state)? {
                     let saved = split(rows)?;
                     let ids = counted.restore(&saved.rows, &saved.hashes, &saved.copies)?;
                     counted.table.restore_times(&ids, times.as_ref());
-                    self.partners.grow(if is_tracked { counted.bound() } else { 0 }, || 0);
-                    for (id, count) in ids.iter().zip(saved.partners) {
-                        self.partners[*id as usize] = count;
+                    self.matches.grow(if is_tracked { counted.bound() } else { 0 }, || 0);
+                    for (id, count) in ids.iter().zip(saved.matches) {
+                        self.matches[*id as usize] = count;
                     }
                 }
             }
@@ -117,47 +120,52 @@ impl Kept {
 }
 
 /// Rows from a checkpoint. Counts that the side does not maintain are empty.
-struct Saved {
+struct RestoredRows {
     rows: RecordBatch,
     hashes: Vec<u64>,
     copies: Vec<i32>,
-    partners: Vec<u32>,
+    matches: Vec<u32>,
 }
 
-impl Saved {
-    fn new(side: Side<'_>, rows: &RecordBatch, retracts: bool, is_tracked: bool) -> Result<Self> {
+impl RestoredRows {
+    fn new(
+        side: SideLayout<'_>,
+        rows: &RecordBatch,
+        retracts: bool,
+        is_tracked: bool,
+    ) -> Result<Self> {
         let (rows, more) = split_columns(side, rows)?;
         let copies = more.first().and_then(AsArray::as_primitive_opt::<Int32Type>);
-        let partners = more.last().and_then(AsArray::as_primitive_opt::<UInt32Type>);
+        let matches = more.last().and_then(AsArray::as_primitive_opt::<UInt32Type>);
         let expected = (retracts, is_tracked, usize::from(retracts) + usize::from(is_tracked));
-        if (copies.is_some(), partners.is_some(), more.len()) != expected {
-            return Err(misfit(side, "their count columns do not match the join".to_owned()));
+        if (copies.is_some(), matches.is_some(), more.len()) != expected {
+            return Err(mismatch(side, "their count columns do not match the join".to_owned()));
         }
         Ok(Self {
             hashes: hash_keys(&rows, side.keys)?,
             rows,
             copies: copies.map_or_else(Vec::new, |column| column.values().to_vec()),
-            partners: partners.map_or_else(Vec::new, |column| column.values().to_vec()),
+            matches: matches.map_or_else(Vec::new, |column| column.values().to_vec()),
         })
     }
 }
 
-fn split_columns(side: Side<'_>, rows: &RecordBatch) -> Result<(RecordBatch, Vec<ArrayRef>)> {
+fn split_columns(side: SideLayout<'_>, rows: &RecordBatch) -> Result<(RecordBatch, Vec<ArrayRef>)> {
     let columns = side.schema.fields().len();
     let is_number =
         |column: &ArrayRef| matches!(column.data_type(), DataType::Int32 | DataType::UInt32);
     let Some((own, more)) = rows.columns().split_at_checked(columns) else {
         let found = rows.num_columns();
-        return Err(misfit(side, format!("{found} columns instead of {columns}")));
+        return Err(mismatch(side, format!("{found} columns instead of {columns}")));
     };
     if !more.iter().all(is_number) {
-        return Err(misfit(side, format!("more than {columns} columns")));
+        return Err(mismatch(side, format!("more than {columns} columns")));
     }
     let own = record_batch(side.schema.clone(), own.to_vec(), rows.num_rows())
-        .map_err(|error| misfit(side, error.to_string()))?;
+        .map_err(|error| mismatch(side, error.to_string()))?;
     Ok((own, more.to_vec()))
 }
 
-fn misfit(side: Side<'_>, reason: String) -> Error {
+fn mismatch(side: SideLayout<'_>, reason: String) -> Error {
     Error::Restore { what: format!("the {} rows of a join", SIDES[side.number]), reason }
 }

@@ -6,11 +6,11 @@ use arrow::datatypes::SchemaRef;
 use hashbrown::HashTable;
 
 use super::backlog::probes_until;
-use crate::batch::size::{Ledger, Room};
+use crate::batch::size::{BufferTracker, ReserveCompact};
 use crate::batch::views::compact;
 use crate::batch::{TARGET_BATCH_ROWS, record_batch};
-use crate::operator::join::probe::pairs::Picked;
-use crate::state::table::lists::Saved;
+use crate::operator::join::probe::pairs::SelectedRows;
+use crate::state::table::lists::ListProgress;
 use crate::{Error, Result};
 
 /// The end of a chain.
@@ -23,7 +23,7 @@ const GATHERED_BYTES_MAX: usize = 64 << 20;
 
 /// An append-only table of rows, indexed by key hash. A row's number is its position.
 #[derive(Debug, Default)]
-pub(crate) struct Table {
+pub(crate) struct RowTable {
     batches: Vec<RecordBatch>,
     /// The number of each batch's first row.
     starts: Vec<u32>,
@@ -36,9 +36,9 @@ pub(crate) struct Table {
     previous: Vec<u32>,
     /// Probes since rows were last indexed.
     scans: usize,
-    ledger: Ledger,
+    buffers: BufferTracker,
     /// How much of the table is in checkpoints, if it is written as an append-only list.
-    pub(crate) saved: Saved,
+    pub(crate) saved: ListProgress,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +47,7 @@ struct Head {
     row: u32,
 }
 
-impl Table {
+impl RowTable {
     /// Returns the number of rows.
     pub(crate) fn len(&self) -> usize {
         self.hashes.len()
@@ -60,7 +60,7 @@ impl Table {
 
     /// Gathers rows by their numbers.
     pub(crate) fn gather(&self, schema: &SchemaRef, numbers: &[u32]) -> Result<RecordBatch> {
-        let picked = Picked::of_table(self, numbers);
+        let picked = SelectedRows::of_table(self, numbers);
         let columns = (0..schema.fields().len()).map(|index| picked.column(index));
         record_batch(schema.clone(), columns.collect::<Result<_>>()?, numbers.len())
             .map_err(|error| Error::compute("gather the rows of a join", error))
@@ -135,7 +135,7 @@ impl Table {
 
     /// Returns an estimate of the memory in use, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.ledger.bytes()
+        self.buffers.bytes()
             + self.hashes.capacity() * size_of::<u64>()
             + self.previous.capacity() * size_of::<u32>()
             + self.heads.allocation_size()
@@ -157,7 +157,7 @@ impl Table {
         self.starts.push(self.len() as u32);
         self.hashes.make_room(self.len() + hashes.len());
         self.hashes.extend_from_slice(hashes);
-        self.ledger.add(&rows);
+        self.buffers.add(&rows);
         self.batches.push(rows);
         self.gather_small_batches()
     }
@@ -180,7 +180,7 @@ impl Table {
     /// Indexes a complete table, and concatenates it if it is small.
     pub(crate) fn seal(&mut self) -> Result<()> {
         if let [first, _, ..] = self.batches.as_slice()
-            && self.ledger.bytes() <= GATHERED_BYTES_MAX
+            && self.buffers.bytes() <= GATHERED_BYTES_MAX
         {
             let all = concat_batches(first.schema_ref(), &self.batches)
                 .map_err(|error| Error::compute("gather the rows of a join", error))?;
@@ -197,13 +197,13 @@ impl Table {
         let batches = ends.take(self.batches.len()).take_while(|end| *end <= count).count();
         let mut dropped = 0;
         for rows in self.batches.drain(..batches) {
-            self.ledger.remove(&rows);
+            self.buffers.remove(&rows);
             dropped += rows.num_rows();
         }
         if let Some(rows) = self.batches.first_mut() {
-            self.ledger.remove(rows);
+            self.buffers.remove(rows);
             *rows = rows.slice(count - dropped, rows.num_rows() - (count - dropped));
-            self.ledger.add(rows);
+            self.buffers.add(rows);
         }
         self.starts.drain(..batches);
         self.starts.iter_mut().for_each(|start| *start = start.saturating_sub(count as u32));
@@ -214,10 +214,10 @@ impl Table {
 
     fn replace_last(&mut self, count: usize, rows: RecordBatch) {
         for replaced in self.batches.drain(self.batches.len() - count..) {
-            self.ledger.remove(&replaced);
+            self.buffers.remove(&replaced);
         }
         self.starts.truncate(self.batches.len() + 1);
-        self.ledger.add(&rows);
+        self.buffers.add(&rows);
         self.batches.push(rows);
     }
 
@@ -292,7 +292,7 @@ mod tests {
         RecordBatch::try_from_iter([("n", column)]).unwrap()
     }
 
-    fn found(table: &Table, hash: u64) -> Vec<u32> {
+    fn found(table: &RowTable, hash: u64) -> Vec<u32> {
         let mut rows = vec![];
         table.find(hash, |row| rows.push(row));
         rows.sort_unstable();
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn rows_are_found_by_hash_indexed_or_not() {
-        let mut table = Table::default();
+        let mut table = RowTable::default();
         let hash = |row: u32| u64::from(row % 7);
         let expected = |rows: u32| (0..rows).filter(|row| hash(*row) == 3).collect::<Vec<_>>();
         for round in 0..50 {
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn the_first_rows_are_dropped_and_the_others_found_again() {
-        let mut table = Table::default();
+        let mut table = RowTable::default();
         for round in 0..4_u64 {
             let hashes: Vec<u64> = (0..6000).map(|row| round * 10 + row % 3).collect();
             table.push(&numbers(0..6000), &hashes).unwrap();
@@ -349,7 +349,7 @@ mod tests {
         let text = "a text too long to lie within its view";
         let all: ArrayRef = Arc::new(StringViewArray::from(vec![text; 10_000]));
         let few = RecordBatch::try_from_iter([("t", all.slice(0, 3))]).unwrap();
-        let mut table = Table::default();
+        let mut table = RowTable::default();
         table.push(&few, &[1, 2, 3]).unwrap();
         assert!(table.memory_bytes() < 10_000, "{}", table.memory_bytes());
     }

@@ -9,7 +9,7 @@ use datafusion::physical_expr::expressions::Literal;
 
 use crate::function::aggregate_name;
 use crate::graph::OverCall;
-use crate::state::memory::pages::Place;
+use crate::state::memory::pages::ArenaRef;
 use crate::state::memory::ranked::RankedRow;
 use crate::state::table::ordered_groups::OrderedGroups;
 use crate::work;
@@ -49,7 +49,7 @@ fn distance(rows: &ScalarValue) -> Option<usize> {
 /// Copies of a row that were added to a group since the last flush, or removed if negative.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Change {
-    pub(super) place: Place,
+    pub(super) place: ArenaRef,
     pub(super) copies: i32,
 }
 
@@ -58,13 +58,13 @@ pub(super) struct Change {
 /// A change affects the results within `reach` of it, and those depend on the rows within `reach`
 /// of them. Rows further away are left out. The outermost rows that remain get wrong results, but
 /// the same ones before and after, so they are never emitted.
-pub(super) fn excerpt(
+pub(super) fn affected_rows(
     groups: &OrderedGroups,
     id: u32,
     changes: &mut [Change],
     reach: Option<usize>,
-) -> [Vec<Place>; 2] {
-    let compare = |one: Place, other: Place| groups.row(one).cmp(groups.row(other));
+) -> [Vec<ArenaRef>; 2] {
+    let compare = |one: ArenaRef, other: ArenaRef| groups.row(one).cmp(groups.row(other));
     changes.sort_unstable_by(|one, other| compare(one.place, other.place));
     // The changed row itself, and twice the reach.
     let context = reach.map_or(usize::MAX, |reach| reach.saturating_mul(2).saturating_add(1));

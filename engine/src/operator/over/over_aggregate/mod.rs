@@ -14,13 +14,13 @@ use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_plan::windows::create_window_expr;
 
-use self::affected_rows::{Change, excerpt, reach};
-use crate::batch::columns::conform;
+use self::affected_rows::{Change, affected_rows, reach};
+use crate::batch::columns::cast_to_field;
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
-use crate::function::Reframed;
+use crate::function::FramedCall;
 use crate::graph::{ChangelogMode, Emit, OperatorNode, OverAggregateSpec, OverCall};
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::memory::pages::{Pages, Place};
+use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -29,7 +29,7 @@ use crate::{Error, Result};
 
 /// Stores the rows of each key in order, and appends the results of DataFusion's window functions.
 ///
-/// A row can change the results of other rows of its key. A flush computes the [`excerpt()`] before
+/// A row can change the results of other rows of its key. A flush computes the [`affected_rows()`] before
 /// and after the changes, and emits those whose results differ. With [`Emit::Final`], results are
 /// computed once, at the end of input.
 ///
@@ -56,7 +56,7 @@ pub(crate) struct OverAggregate {
 
 /// The rows of a group in their order, with the results of the calls.
 struct Computed {
-    places: Vec<Place>,
+    places: Vec<ArenaRef>,
     results: Vec<ArrayRef>,
     comparable: Rows,
 }
@@ -65,7 +65,7 @@ struct Computed {
 #[derive(Default)]
 struct Changes {
     ids: Vec<u32>,
-    places: Vec<Place>,
+    places: Vec<ArenaRef>,
     weights: Vec<i8>,
     /// The piece and row of each row's results.
     sources: Vec<(usize, usize)>,
@@ -117,7 +117,7 @@ impl OverAggregate {
         })
     }
 
-    fn compute(&self, id: u32, places: Vec<Place>) -> Result<Computed> {
+    fn compute(&self, id: u32, places: Vec<ArenaRef>) -> Result<Computed> {
         if places.is_empty() {
             let comparable = self.converter.empty_rows(0, 0);
             return Ok(Computed { places, results: Vec::new(), comparable });
@@ -128,7 +128,7 @@ impl OverAggregate {
             let name = || aggregate_sql(call.function.name(), &call.args);
             let result =
                 result.map_err(|error| Error::compute(format!("compute {}", name()), error));
-            conform(result?, &call.output)
+            cast_to_field(result?, &call.output)
         });
         let results = results.collect::<Result<Vec<_>>>()?;
         let comparable = self
@@ -149,9 +149,9 @@ impl OverAggregate {
     }
 
     /// Returns the rows of a dirty group to compute, before and after its changes.
-    fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> [Vec<Place>; 2] {
+    fn rows_to_compute(&self, id: u32, mut changes: Vec<Change>) -> [Vec<ArenaRef>; 2] {
         if self.spec.emit != Emit::Final {
-            return excerpt(&self.groups, id, &mut changes, self.reach);
+            return affected_rows(&self.groups, id, &mut changes, self.reach);
         }
         let mut places = Vec::new();
         self.groups.group(id).visit(|row| {
@@ -231,7 +231,7 @@ fn prepared(
     sorts: &[PhysicalSortExpr],
     input: &SchemaRef,
 ) -> Result<Arc<dyn WindowExpr>> {
-    let reframed = Reframed {
+    let reframed = FramedCall {
         function: call.function.clone(),
         distinct: call.distinct,
         frame: call.frame.clone(),

@@ -9,9 +9,9 @@ use arrow::compute::{concat, take, take_arrays};
 use arrow::datatypes::{Int64Type, SchemaRef};
 use datafusion::physical_expr::{PhysicalSortExpr, expressions};
 
-use crate::batch::columns::conform;
-use crate::graph::{ChangelogMode, RunningCall, goes_by_order};
-use crate::operator::aggregate::accumulators::{Column, column, framed};
+use crate::batch::columns::cast_to_field;
+use crate::graph::{ChangelogMode, RunningCall, is_order_sensitive};
+use crate::operator::aggregate::accumulators::{GroupAccumulator, column, with_frame};
 use crate::operator::aggregate::call::Aggregate;
 use crate::{Error, Result};
 
@@ -49,26 +49,26 @@ impl Rounds {
 pub(super) struct Call {
     pub(super) spec: RunningCall,
     aggregate: Arc<Aggregate>,
-    is_framed: bool,
-    pub(super) column: Box<dyn Column>,
+    has_frame: bool,
+    pub(super) column: Box<dyn GroupAccumulator>,
 }
 
 impl Call {
     pub(super) fn new(spec: &RunningCall, input: &SchemaRef) -> Result<Self> {
         let mut call = spec.aggregate.clone();
         let slides = spec.frame.start.is_some() || spec.frame.fallback().is_some();
-        if slides && !call.distinct && goes_by_order(&call.function, false) {
+        if slides && !call.distinct && is_order_sensitive(&call.function, false) {
             let number = expressions::Column::new(super::NUMBER, input.fields().len() - 1);
             call.order_by = vec![PhysicalSortExpr::new_default(Arc::new(number))];
         }
         let aggregate = Arc::new(Aggregate::new(&call, input)?);
         let mode = if slides { ChangelogMode::Retract } else { ChangelogMode::AppendOnly };
         let mut column = column(&call, &aggregate, input, mode)?;
-        let is_framed = slides || spec.frame.end.units > 0;
-        if is_framed {
-            column = framed(column, &aggregate.argument_types(input)?, spec.frame)?;
+        let has_frame = slides || spec.frame.end.units > 0;
+        if has_frame {
+            column = with_frame(column, &aggregate.argument_types(input)?, spec.frame)?;
         }
-        Ok(Self { spec: spec.clone(), aggregate, is_framed, column })
+        Ok(Self { spec: spec.clone(), aggregate, has_frame, column })
     }
 
     /// Adds rows at these positions, and returns the result of each.
@@ -79,12 +79,12 @@ impl Call {
         rounds: &Rounds,
     ) -> Result<ArrayRef> {
         let output = &self.spec.aggregate.output;
-        if self.aggregate.counts_rows() && !self.is_framed && !self.spec.frame.is_range {
-            return conform(Arc::clone(positions), output);
+        if self.aggregate.counts_rows() && !self.has_frame && !self.spec.frame.is_range {
+            return cast_to_field(Arc::clone(positions), output);
         }
         let failed = |error| Error::compute(format!("compute {}", output.name()), error);
         let mut arguments = self.aggregate.arguments(rows)?;
-        arguments.values.extend(self.is_framed.then(|| Arc::clone(positions)));
+        arguments.values.extend(self.has_frame.then(|| Arc::clone(positions)));
         let values = take_arrays(&arguments.values, &rounds.order, None).map_err(failed)?;
         let weights: Option<Vec<i8>> = arguments.filter.map(|filter| {
             let rows = rounds.order.values().iter().map(|row| *row as usize);
@@ -96,7 +96,7 @@ impl Call {
             let values: Vec<_> =
                 values.iter().map(|it| it.slice(round.start, round.len())).collect();
             self.column.update(ids, &values, weights.as_ref().map(|it| &it[round.clone()]))?;
-            results.push(conform(self.column.read(ids)?, output)?);
+            results.push(cast_to_field(self.column.read(ids)?, output)?);
         }
         let results = concat(&results.iter().map(AsRef::as_ref).collect::<Vec<_>>());
         let results = results.and_then(|all| take(&all, &rounds.places, None)).map_err(failed)?;

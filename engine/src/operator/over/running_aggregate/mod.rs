@@ -18,9 +18,7 @@ use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
-use crate::state::table::columns::numbers;
-use crate::state::table::columns::part;
-use crate::state::table::columns::with_column;
+use crate::state::table::columns::{int64_column, unnamed_batch, with_column};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -163,7 +161,7 @@ impl RunningAggregate {
         }
         let (keys, mut states) = rows.columns()[1..].split_at(self.spec.keys.len());
         let ids = self.find(rows.num_rows(), keys)?;
-        for (id, count) in ids.iter().zip(numbers(rows, 0)?.values()) {
+        for (id, count) in ids.iter().zip(int64_column(rows, 0)?.values()) {
             self.counts[*id as usize] = *count;
         }
         for call in &mut self.calls {
@@ -205,7 +203,7 @@ impl Operator for RunningAggregate {
         self.is_over = watermark == Watermark::MAX;
         let Some(buffer) = &mut self.buffer else { return Ok(watermark) };
         let passed = if self.is_over { watermark.0 } else { watermark.0.saturating_sub(1) };
-        buffer.lateness.passed.advance(passed);
+        buffer.late_filter.watermarks.advance(passed);
         self.resume(out)?;
         Ok(Watermark(passed))
     }
@@ -251,7 +249,7 @@ impl Operator for RunningAggregate {
             }
             self.table.save(
                 ids,
-                part(columns, ids.len())?,
+                unnamed_batch(columns, ids.len())?,
                 self.table.key_groups(ids, self.key_group_count),
                 writer,
             )?;
@@ -276,7 +274,7 @@ impl Operator for RunningAggregate {
     }
 
     fn counts(&self) -> Counts {
-        self.buffer.as_ref().map_or_else(Counts::default, |buffer| buffer.lateness.counts)
+        self.buffer.as_ref().map_or_else(Counts::default, |buffer| buffer.late_filter.counts)
     }
 }
 

@@ -4,12 +4,12 @@ use std::cmp::Ordering;
 
 use super::TopN;
 use crate::graph::Ranking;
-use crate::state::memory::pages::Place;
+use crate::state::memory::pages::ArenaRef;
 
 /// A row within the rank range, and its rank.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Shown {
-    pub(super) place: Place,
+pub(super) struct Ranked {
+    pub(super) place: ArenaRef,
     pub(super) number: u64,
 }
 
@@ -17,13 +17,13 @@ pub(super) struct Shown {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Change {
     pub(super) group: u32,
-    pub(super) shown: Shown,
+    pub(super) ranked: Ranked,
     pub(super) weight: i8,
 }
 
 impl TopN {
     /// Ranks the rows of a group and appends those within the rank range.
-    pub(super) fn show(&self, id: u32, shown: &mut Vec<Shown>) {
+    pub(super) fn rank(&self, id: u32, ranked: &mut Vec<Ranked>) {
         let ranking = self.spec.ranking;
         let (mut seen, mut number) = (0_u64, 0_u64);
         let mut before: Option<&[u8]> = None;
@@ -51,7 +51,7 @@ impl TopN {
                     return false;
                 }
                 if number > self.spec.offset {
-                    shown.push(Shown { place: row.place, number });
+                    ranked.push(Ranked { place: row.place, number });
                 }
             }
             true
@@ -59,8 +59,8 @@ impl TopN {
     }
 
     /// Compares rows by their encoding, and by rank if it is part of the output.
-    pub(super) fn compare(&self, one: &Shown, other: &Shown) -> Ordering {
-        let bytes = |shown: &Shown| self.groups.row(shown.place);
+    pub(super) fn compare(&self, one: &Ranked, other: &Ranked) -> Ordering {
+        let bytes = |ranked: &Ranked| self.groups.row(ranked.place);
         let numbers =
             if self.spec.numbered { one.number.cmp(&other.number) } else { Ordering::Equal };
         bytes(one).cmp(bytes(other)).then(numbers)
@@ -70,11 +70,11 @@ impl TopN {
 /// Passes the differences between `before` and `after` to `give`. With `by_number`, each row
 /// replaces the one with the same row number. Otherwise all retractions precede all insertions.
 pub(super) fn changes(
-    before: &[Shown],
-    after: &[Shown],
+    before: &[Ranked],
+    after: &[Ranked],
     by_number: bool,
-    compare: impl Fn(&Shown, &Shown) -> Ordering,
-    mut give: impl FnMut(i8, Shown),
+    compare: impl Fn(&Ranked, &Ranked) -> Ordering,
+    mut give: impl FnMut(i8, Ranked),
 ) {
     if by_number {
         for place in 0..before.len().max(after.len()) {

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int8Array, Int64Array};
 use arrow::datatypes::SchemaRef;
 
-use self::changes::{Change, Shown, changes};
-use self::windows::Windows;
-use crate::batch::columns::conform;
+use self::changes::{Change, Ranked, changes};
+use self::windows::OpenWindows;
+use crate::batch::columns::cast_to_field;
 use crate::batch::{Batch, TARGET_BATCH_ROWS, record_batch};
 use crate::graph::{ChangelogMode, Emit, OperatorNode, Ranking, TopNSpec};
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::memory::pages::{Pages, Place};
+use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -39,7 +39,7 @@ pub(crate) struct TopN {
     dirty: Vec<(u32, usize)>,
     is_dirty: Pages<bool>,
     /// The previously emitted rows of the dirty groups.
-    before: Vec<Shown>,
+    before: Vec<Ranked>,
     /// How many of them the flush that is under way has done.
     flushed: usize,
     /// Whether rows beyond the rank range are dropped.
@@ -47,7 +47,7 @@ pub(crate) struct TopN {
     /// Whether changes are emitted; with [`Emit::Final`] not before the input has ended.
     emits: bool,
     is_over: bool,
-    windows: Option<Windows>,
+    windows: Option<OpenWindows>,
     /// The net increase in keys with several rows, if each key should have one.
     crowded: i64,
 }
@@ -83,7 +83,7 @@ impl TopN {
             crowded: 0,
             emits,
             is_over: false,
-            windows: Windows::new(spec, context)?,
+            windows: OpenWindows::new(spec, context)?,
         })
     }
 
@@ -95,7 +95,7 @@ impl TopN {
         self.dirty.push((id, self.before.len()));
         if self.emits {
             let mut before = std::mem::take(&mut self.before);
-            self.show(id, &mut before);
+            self.rank(id, &mut before);
             self.before = before;
         }
     }
@@ -110,9 +110,9 @@ impl TopN {
             self.flushed += 1;
             let end = self.dirty.get(self.flushed).map_or(self.before.len(), |(_, next)| *next);
             after.clear();
-            self.show(id, &mut after);
-            let differs = |weight, shown| changed.push(Change { group: id, shown, weight });
-            let compare = |one: &Shown, other: &Shown| self.compare(one, other);
+            self.rank(id, &mut after);
+            let differs = |weight, ranked| changed.push(Change { group: id, ranked, weight });
+            let compare = |one: &Ranked, other: &Ranked| self.compare(one, other);
             changes(&self.before[first..end], &after, by_number, compare, differs);
             self.is_dirty[id as usize] = false;
         }
@@ -121,12 +121,12 @@ impl TopN {
 
     fn emit(&self, changed: &[Change], out: &mut Output) -> Result<()> {
         let ids: Vec<u32> = changed.iter().map(|change| change.group).collect();
-        let places: Vec<Place> = changed.iter().map(|change| change.shown.place).collect();
+        let places: Vec<ArenaRef> = changed.iter().map(|change| change.ranked.place).collect();
         let mut columns = self.groups.decode(&ids, &places)?.columns().to_vec();
         if self.spec.numbered {
-            let numbers = changed.iter().map(|change| change.shown.number as i64);
+            let numbers = changed.iter().map(|change| change.ranked.number as i64);
             let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(numbers));
-            columns.push(conform(numbers, self.output.field(columns.len()))?);
+            columns.push(cast_to_field(numbers, self.output.field(columns.len()))?);
         }
         let rows = record_batch(self.output.clone(), columns, changed.len())
             .map_err(|error| Error::compute("number rows", error))?;
@@ -155,7 +155,7 @@ impl Operator for TopN {
             ));
         }
         if let Some(windows) = &mut self.windows {
-            rows = windows.lateness.admit(&rows)?;
+            rows = windows.late_filter.admit(&rows)?;
         }
         let wanted = i64::try_from(self.spec.last).unwrap_or(i64::MAX);
         let ids = if self.drops_rest {
@@ -243,12 +243,12 @@ impl Operator for TopN {
         // Between barriers the new row of a key may have overtaken the retraction of the old one.
         let most = &mut self.groups.counts.crowded_keys;
         *most = (*most).max(self.crowded.try_into().unwrap_or(0));
-        self.windows.iter().try_for_each(|it| it.lateness.passed.write(writer))?;
+        self.windows.iter().try_for_each(|it| it.late_filter.watermarks.write(writer))?;
         if self.is_over { self.groups.write_nothing(writer) } else { self.groups.write(writer) }
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.windows.iter_mut().try_for_each(|it| it.lateness.passed.restore(state))?;
+        self.windows.iter_mut().try_for_each(|it| it.late_filter.watermarks.restore(state))?;
         let restored = self.groups.restore(state)?;
         self.is_dirty.grow(self.groups.bound(), || false);
         if !self.emits {
@@ -263,11 +263,11 @@ impl Operator for TopN {
         self.groups.memory_bytes()
             + self.is_dirty.memory_bytes()
             + self.dirty.capacity() * size_of::<(u32, usize)>()
-            + self.before.capacity() * size_of::<Shown>()
+            + self.before.capacity() * size_of::<Ranked>()
     }
 
     fn counts(&self) -> Counts {
-        self.windows.as_ref().map_or(self.groups.counts, |it| it.lateness.counts)
+        self.windows.as_ref().map_or(self.groups.counts, |it| it.late_filter.counts)
     }
 }
 

@@ -3,22 +3,22 @@
 use crate::batch::columns::milliseconds;
 use crate::graph::TopNSpec;
 use crate::operator::OperatorContext;
-use crate::operator::late_rows::Lateness;
+use crate::operator::late_rows::LateRowFilter;
 use crate::state::memory::timers::Timers;
 use crate::state::table::ordered_groups::OrderedGroups;
 use crate::time::Watermark;
 use crate::{Error, Result};
 
 /// The groups of open windows.
-pub(super) struct Windows {
+pub(super) struct OpenWindows {
     /// The index of the window time among the keys, and how long after that time the window closes.
     key: usize,
     over_after_ms: i64,
     open: Timers,
-    pub(super) lateness: Lateness,
+    pub(super) late_filter: LateRowFilter,
 }
 
-impl Windows {
+impl OpenWindows {
     pub(super) fn new(spec: &TopNSpec, context: &OperatorContext) -> Result<Option<Self>> {
         let Some((time, over_after_ms)) = spec.window else { return Ok(None) };
         let key = spec.keys.iter().position(|key| *key == time);
@@ -29,7 +29,7 @@ impl Windows {
             key,
             over_after_ms,
             open: Timers::default(),
-            lateness: Lateness::new(&spec.keys, time, context),
+            late_filter: LateRowFilter::new(&spec.keys, time, context),
         }))
     }
 
@@ -43,7 +43,7 @@ impl Windows {
         for (id, time) in new.iter().zip(milliseconds(&groups.keys(new)?[self.key])?.values()) {
             self.open.set(*time, *id);
         }
-        self.lateness.passed.advance(to.0.saturating_sub(self.over_after_ms));
-        Ok(self.open.take_due(self.lateness.passed.for_all()))
+        self.late_filter.watermarks.advance(to.0.saturating_sub(self.over_after_ms));
+        Ok(self.open.take_due(self.late_filter.watermarks.minimum()))
     }
 }

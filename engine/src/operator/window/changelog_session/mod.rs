@@ -20,10 +20,10 @@ use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogSessionSpec, OperatorNode, SortKey};
 use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::memory::pages::{Pages, Place};
+use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::memory::timers::Timers;
 use crate::state::table::ordered_groups::{Order, OrderedGroups};
-use crate::state::table::watermarks::Passed;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -40,7 +40,7 @@ use crate::{Error, Result};
 /// The `+U` may go to another key or be filtered out, so the placeholder is dropped once the
 /// watermark is one gap past all rows seen before it.
 ///
-/// State: the rows and placeholders in [`OrderedGroups`], the [`SessionKeys`] and [`Passed`].
+/// State: the rows and placeholders in [`OrderedGroups`], the [`SessionKeys`] and [`KeyGroupWatermarks`].
 pub(crate) struct ChangelogSession {
     spec: ChangelogSessionSpec,
     output: SchemaRef,
@@ -49,7 +49,7 @@ pub(crate) struct ChangelogSession {
     keys: SessionKeys,
     /// The sessions that `rows` form. It is not saved, but rebuilt at a restore.
     timeline: Timeline,
-    outlooks: Pages<Outlook>,
+    deadlines: Pages<Deadlines>,
     /// Groups by when they are due, or by earlier times.
     due: Timers,
     /// The due groups that the current watermark has yet to visit, the next one last.
@@ -58,20 +58,20 @@ pub(crate) struct ChangelogSession {
     fired_at: TimestampMs,
     /// The latest time of any row.
     latest: TimestampMs,
-    passed: Passed,
+    watermarks: KeyGroupWatermarks,
     counts: Counts,
 }
 
 /// When a group must next be examined.
 #[derive(Clone, Copy)]
-struct Outlook {
+struct Deadlines {
     /// The time of its earliest timer.
     due_at: TimestampMs,
     /// When its placeholders expire.
     awaits_until: Option<TimestampMs>,
 }
 
-impl Outlook {
+impl Deadlines {
     const EMPTY: Self = Self { due_at: TimestampMs::MAX, awaits_until: None };
 }
 
@@ -79,7 +79,7 @@ impl Outlook {
 #[derive(Default)]
 struct Listed {
     ids: Vec<u32>,
-    places: Vec<Place>,
+    places: Vec<ArenaRef>,
     copies: Vec<i32>,
 }
 
@@ -103,12 +103,15 @@ impl ChangelogSession {
             rows: OrderedGroups::new(&order, input, context.key_group_count, None)?,
             keys: SessionKeys::new(&keys, sessions.gap_ms, context.key_group_count)?,
             timeline: Timeline::new(sessions.gap_ms),
-            outlooks: Pages::default(),
+            deadlines: Pages::default(),
             due: Timers::default(),
             closing: Vec::new(),
             fired_at: TimestampMs::MIN,
             latest: TimestampMs::MIN,
-            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            watermarks: KeyGroupWatermarks::new(
+                context.key_groups.clone(),
+                context.key_group_count,
+            ),
             counts: Counts::default(),
         })
     }
@@ -142,17 +145,17 @@ impl ChangelogSession {
     fn settle(&mut self, id: u32, key: u32) {
         let is_open = !self.rows.group(id).is_empty();
         self.keys.set_open(key, is_open);
-        let outlook = &mut self.outlooks[id as usize];
+        let next = &mut self.deadlines[id as usize];
         if !is_open {
-            *outlook = Outlook::EMPTY;
+            *next = Deadlines::EMPTY;
             return;
         }
         let mut due_at = self.timeline.first_end(id).unwrap_or(TimestampMs::MAX);
         if self.timeline.has_placeholders(id) {
-            due_at = due_at.min(outlook.awaits_until.unwrap_or(TimestampMs::MIN));
+            due_at = due_at.min(next.awaits_until.unwrap_or(TimestampMs::MIN));
         }
-        if due_at < outlook.due_at {
-            outlook.due_at = due_at;
+        if due_at < next.due_at {
+            next.due_at = due_at;
             self.due.set(due_at, id);
         }
     }
@@ -162,16 +165,16 @@ impl ChangelogSession {
     fn take_due(&mut self, passed: TimestampMs) -> Vec<u32> {
         let mut due = self.due.take_due(passed);
         if passed == TimestampMs::MAX {
-            due.extend(0..self.outlooks.len() as u32);
+            due.extend(0..self.deadlines.len() as u32);
         }
         due.sort_unstable_by(|one, other| other.cmp(one));
         due.dedup();
         due.retain(|id| {
-            let outlook = &mut self.outlooks[*id as usize];
-            let is_due = outlook.due_at <= passed;
+            let next = &mut self.deadlines[*id as usize];
+            let is_due = next.due_at <= passed;
             if is_due {
-                outlook.due_at = TimestampMs::MAX;
-                outlook.awaits_until.take_if(|until| *until <= passed);
+                next.due_at = TimestampMs::MAX;
+                next.awaits_until.take_if(|until| *until <= passed);
             }
             is_due && !self.rows.group(*id).is_empty()
         });
@@ -221,8 +224,8 @@ impl ChangelogSession {
 
     /// Records that a group has got a placeholder.
     fn await_update(&mut self, id: u32, latest: TimestampMs) {
-        let until = latest.max(self.passed.for_some()).saturating_add(self.spec.sessions.gap_ms);
-        self.outlooks[id as usize].awaits_until = Some(until);
+        let until = latest.max(self.watermarks.maximum()).saturating_add(self.spec.sessions.gap_ms);
+        self.deadlines[id as usize].awaits_until = Some(until);
     }
 
     /// Lists the first `count` present rows of a group, and the unmatched retractions before the
@@ -248,7 +251,7 @@ impl ChangelogSession {
             && let Some(id) = self.closing.pop()
         {
             ids.push(id);
-            if self.outlooks[id as usize].awaits_until.is_none() {
+            if self.deadlines[id as usize].awaits_until.is_none() {
                 for row in self.timeline.take_placeholders(id) {
                     self.rows.remove_row(id, &row);
                 }
@@ -358,14 +361,14 @@ impl Operator for ChangelogSession {
         let (kinds, rows) = (self.kinds(lines)?, self.as_kind(lines, RowKind::Insert)?);
         let (keys, hashes) = self.keys_of(&rows)?;
         let ids = self.rows.find(&rows, now)?;
-        self.outlooks.grow(self.rows.bound(), || Outlook::EMPTY);
+        self.deadlines.grow(self.rows.bound(), || Deadlines::EMPTY);
         // The last -U of each group that no +U has followed, with the latest time before it.
         let mut befores = BTreeMap::new();
         for (row, (&id, &key)) in ids.iter().zip(&keys).enumerate() {
             let time = times.value(row);
             if kinds[row] == RowKind::UpdateAfter {
                 befores.remove(&id);
-                self.outlooks[id as usize].awaits_until = None;
+                self.deadlines[id as usize].awaits_until = None;
             }
             if times.is_null(row) {
                 self.counts.untimed_rows += 1;
@@ -393,16 +396,16 @@ impl Operator for ChangelogSession {
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        let earliest = self.passed.for_some().saturating_add(1);
+        let earliest = self.watermarks.maximum().saturating_add(1);
         self.fired_at = earliest.max(if watermark == Watermark::MAX { 0 } else { watermark.0 });
-        self.passed.advance(watermark.0);
-        self.closing = self.take_due(self.passed.for_all());
+        self.watermarks.advance(watermark.0);
+        self.closing = self.take_due(self.watermarks.minimum());
         self.resume(out)?;
         Ok(watermark)
     }
 
     fn resume(&mut self, out: &mut Output) -> Result<()> {
-        let passed = self.passed.for_all();
+        let passed = self.watermarks.minimum();
         let (ids, listed) = self.list_closing(passed);
         if !listed.ids.is_empty() {
             let rows = self.rows.decode(&listed.ids, &listed.places)?;
@@ -425,14 +428,14 @@ impl Operator for ChangelogSession {
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         self.rows.write(writer)?;
         self.keys.write(writer)?;
-        self.passed.write(writer)
+        self.watermarks.write(writer)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.passed.restore(state)?;
+        self.watermarks.restore(state)?;
         self.keys.restore(state)?;
         let ids = self.rows.restore(state)?;
-        self.outlooks.grow(ids.last().map_or(0, |id| *id as usize + 1), || Outlook::EMPTY);
+        self.deadlines.grow(ids.last().map_or(0, |id| *id as usize + 1), || Deadlines::EMPTY);
         let mut listed = Listed::default();
         for (index, id) in ids.iter().enumerate() {
             self.list(*id, usize::MAX, &mut listed);
@@ -451,7 +454,7 @@ impl Operator for ChangelogSession {
         self.rows.memory_bytes()
             + self.keys.memory_bytes()
             + self.timeline.memory_bytes()
-            + self.outlooks.memory_bytes()
+            + self.deadlines.memory_bytes()
             + self.due.memory_bytes()
     }
 

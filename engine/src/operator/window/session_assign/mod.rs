@@ -8,7 +8,7 @@ use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::interleave_record_batch;
 use arrow::datatypes::SchemaRef;
 
-use self::row_buffer::{HeldRows, RowPlace};
+use self::row_buffer::{RowBuffer, RowRef};
 use super::session_keys::SessionKeys;
 use super::slicing::{Span, window_columns};
 use crate::batch::columns::milliseconds;
@@ -18,11 +18,10 @@ use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::pages::Pages;
 use crate::state::memory::timers::Timers;
-use crate::state::table::watermarks::Passed;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
-use crate::work;
-use crate::{Error, Result};
+use crate::{Error, Result, work};
 
 /// No session.
 pub(super) const NONE: u32 = u32::MAX;
@@ -35,7 +34,7 @@ pub(super) const NONE: u32 = u32::MAX;
 /// closes when the watermark reaches its end, not a millisecond earlier like other windows, because
 /// a row at exactly its end still belongs to it.
 ///
-/// State: the rows in [`HeldRows`], the [`SessionKeys`] and [`Passed`]. Open sessions are rebuilt
+/// State: the rows in [`RowBuffer`], the [`SessionKeys`] and [`KeyGroupWatermarks`]. Open sessions are rebuilt
 /// from the rows on restore.
 pub(crate) struct SessionAssign {
     spec: SessionAssignSpec,
@@ -51,9 +50,9 @@ pub(crate) struct SessionAssign {
     /// One timer per session. The session may have grown by the time it fires.
     due: Timers,
     /// Sessions that are being emitted, each with its next row.
-    closed: VecDeque<(Span, RowPlace)>,
-    rows: HeldRows,
-    passed: Passed,
+    closed: VecDeque<(Span, RowRef)>,
+    rows: RowBuffer,
+    watermarks: KeyGroupWatermarks,
     late_rows: u64,
     untimed_rows: u64,
     key_group_count: u16,
@@ -64,7 +63,7 @@ struct Session {
     group: u32,
     window: Span,
     /// Its rows are linked from the first to the last.
-    rows: (RowPlace, RowPlace),
+    rows: (RowRef, RowRef),
     /// How many sessions were opened before it.
     sequence: u64,
     /// Whether it was merged into another session.
@@ -99,8 +98,11 @@ impl SessionAssign {
             opened: 0,
             due: Timers::default(),
             closed: VecDeque::new(),
-            rows: HeldRows::new(input.clone(), spec.keys.clone()),
-            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            rows: RowBuffer::new(input.clone(), spec.keys.clone()),
+            watermarks: KeyGroupWatermarks::new(
+                context.key_groups.clone(),
+                context.key_group_count,
+            ),
             late_rows: 0,
             untimed_rows: 0,
             key_group_count: context.key_group_count,
@@ -125,8 +127,8 @@ impl SessionAssign {
             let window = Span { end: start.saturating_add(self.spec.gap_ms), start };
             let hash = hashes.get(row).copied().unwrap_or(0);
             let has_fired = !is_restored && self.keys.has_fired(*id, hash, start);
-            let is_over = !is_restored && window.end <= self.passed.for_hash(hash);
-            let place = RowPlace { batch, row: row as u32 };
+            let is_over = !is_restored && window.end <= self.watermarks.for_hash(hash);
+            let place = RowRef { batch, row: row as u32 };
             if !has_fired && self.join_session(*id, window, place, is_over) {
                 self.rows.hold(place);
             } else {
@@ -140,7 +142,7 @@ impl SessionAssign {
 
     /// Adds a row to the sessions that it touches, merging them, or to a new session unless that
     /// `is_over`. Returns whether the row was accepted.
-    fn join_session(&mut self, group: u32, window: Span, place: RowPlace, is_over: bool) -> bool {
+    fn join_session(&mut self, group: u32, window: Span, place: RowRef, is_over: bool) -> bool {
         let Some(last) = self.last_touched(group, window) else {
             if !is_over {
                 self.open(group, window, place);
@@ -186,7 +188,7 @@ impl SessionAssign {
 
     /// Appends linked rows to a session and widens it to cover their window.
     #[inline]
-    fn extend(&mut self, number: u32, window: Span, (first, last): (RowPlace, RowPlace)) {
+    fn extend(&mut self, number: u32, window: Span, (first, last): (RowRef, RowRef)) {
         let session = &mut self.sessions[number as usize];
         self.rows.link(session.rows.1, first);
         session.rows.1 = last;
@@ -194,7 +196,7 @@ impl SessionAssign {
         session.window.end = session.window.end.max(window.end);
     }
 
-    fn open(&mut self, group: u32, window: Span, place: RowPlace) {
+    fn open(&mut self, group: u32, window: Span, place: RowRef) {
         let sequence = self.opened;
         self.opened += 1;
         let session = Session { group, window, rows: (place, place), sequence, is_gone: false };
@@ -255,7 +257,7 @@ impl SessionAssign {
         self.keys.forget(passed);
     }
 
-    fn emit(&mut self, places: &[RowPlace], windows: &[Span], out: &mut Output) -> Result<()> {
+    fn emit(&mut self, places: &[RowRef], windows: &[Span], out: &mut Output) -> Result<()> {
         let (batches, places_in) = self.rows.pick(places);
         let rows = interleave_record_batch(&batches, &places_in)
             .map_err(|error| Error::compute("gather the rows of sessions", error))?;
@@ -284,8 +286,8 @@ impl Operator for SessionAssign {
     }
 
     fn watermark(&mut self, watermark: Watermark, out: &mut Output) -> Result<Watermark> {
-        self.passed.advance(watermark.0);
-        self.close(self.passed.for_all());
+        self.watermarks.advance(watermark.0);
+        self.close(self.watermarks.minimum());
         self.resume(out)?;
         // A future session's rows have the time end - 1 ms, which can equal the current watermark.
         Ok(if watermark == Watermark::MAX {
@@ -316,11 +318,11 @@ impl Operator for SessionAssign {
     fn snapshot(&mut self, writer: &mut StateWriter) -> Result<()> {
         self.rows.write(self.key_group_count, writer)?;
         self.keys.write(writer)?;
-        self.passed.write(writer)
+        self.watermarks.write(writer)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.passed.restore(state)?;
+        self.watermarks.restore(state)?;
         self.keys.restore(state)?;
         for rows in self.rows.read(state)? {
             self.add(&rows, true)?;

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::SchemaRef;
 
-use crate::batch::size::Ledger;
+use crate::batch::size::BufferTracker;
 use crate::batch::views::compact;
 use crate::hash::{hash_columns, key_group};
 use crate::state::table::slots::RowSlots;
@@ -18,7 +18,7 @@ const VERSION: u16 = 1;
 
 /// The location of a buffered row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct RowPlace {
+pub(super) struct RowRef {
     pub(super) batch: u32,
     pub(super) row: u32,
 }
@@ -26,17 +26,17 @@ pub(super) struct RowPlace {
 /// Rows in the batches in which they arrived. A batch is dropped with its last row.
 ///
 /// State: the keyed delta `rows`, version 1, with the input columns.
-pub(super) struct HeldRows {
+pub(super) struct RowBuffer {
     schema: SchemaRef,
     keys: Vec<usize>,
-    batches: BTreeMap<u32, HeldBatch>,
+    batches: BTreeMap<u32, BufferedBatch>,
     next_batch: u32,
     slots: RowSlots,
-    ledger: Ledger,
+    buffers: BufferTracker,
     links_bytes: usize,
 }
 
-struct HeldBatch {
+struct BufferedBatch {
     rows: RecordBatch,
     links: Vec<Link>,
     held_rows: usize,
@@ -49,10 +49,10 @@ enum Link {
     Gone,
     /// It is the last one of its session.
     Last,
-    Next(RowPlace),
+    Next(RowRef),
 }
 
-impl HeldRows {
+impl RowBuffer {
     /// Creates an instance without rows.
     pub(super) fn new(schema: SchemaRef, keys: Vec<usize>) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl HeldRows {
             batches: BTreeMap::new(),
             next_batch: 0,
             slots: RowSlots::default(),
-            ledger: Ledger::default(),
+            buffers: BufferTracker::default(),
             links_bytes: 0,
         }
     }
@@ -72,15 +72,15 @@ impl HeldRows {
         self.next_batch = self.next_batch.wrapping_add(1);
         let rows = compact(rows);
         let links = vec![Link::Gone; rows.num_rows()];
-        self.ledger.add(&rows);
+        self.buffers.add(&rows);
         self.links_bytes += size_of_val(&*links);
         let first_slot = self.slots.issue(links.len());
-        self.batches.insert(number, HeldBatch { rows, links, held_rows: 0, first_slot });
+        self.batches.insert(number, BufferedBatch { rows, links, held_rows: 0, first_slot });
         number
     }
 
     /// Marks a row as buffered. It may already be [linked](Self::link).
-    pub(super) fn hold(&mut self, place: RowPlace) {
+    pub(super) fn hold(&mut self, place: RowRef) {
         if let Some(batch) = self.batches.get_mut(&place.batch) {
             batch.held_rows += 1;
             let link = &mut batch.links[place.row as usize];
@@ -99,20 +99,20 @@ impl HeldRows {
 
     fn drop(&mut self, batch: u32) {
         if let Some(batch) = self.batches.remove(&batch) {
-            self.ledger.remove(&batch.rows);
+            self.buffers.remove(&batch.rows);
             self.links_bytes -= size_of_val(&*batch.links);
         }
     }
 
     /// Links `next` after `last`.
-    pub(super) fn link(&mut self, last: RowPlace, next: RowPlace) {
+    pub(super) fn link(&mut self, last: RowRef, next: RowRef) {
         if let Some(batch) = self.batches.get_mut(&last.batch) {
             batch.links[last.row as usize] = Link::Next(next);
         }
     }
 
     /// Returns the row that follows.
-    pub(super) fn next(&self, place: RowPlace) -> Option<RowPlace> {
+    pub(super) fn next(&self, place: RowRef) -> Option<RowRef> {
         match self.batches.get(&place.batch)?.links[place.row as usize] {
             Link::Next(next) => Some(next),
             Link::Last | Link::Gone => None,
@@ -120,19 +120,19 @@ impl HeldRows {
     }
 
     /// Returns the batches of rows, and where each row is among these.
-    pub(super) fn pick(&self, places: &[RowPlace]) -> (Vec<&RecordBatch>, Vec<(usize, usize)>) {
+    pub(super) fn pick(&self, places: &[RowRef]) -> (Vec<&RecordBatch>, Vec<(usize, usize)>) {
         let mut numbers: Vec<u32> = places.iter().map(|place| place.batch).collect();
         numbers.sort_unstable();
         numbers.dedup();
         let batches = numbers.iter().map(|number| &self.batches[number].rows).collect();
-        let at = |place: &RowPlace| {
+        let at = |place: &RowRef| {
             (numbers.partition_point(|number| *number < place.batch), place.row as usize)
         };
         (batches, places.iter().map(at).collect())
     }
 
     /// Releases rows.
-    pub(super) fn release(&mut self, places: &[RowPlace]) {
+    pub(super) fn release(&mut self, places: &[RowRef]) {
         for place in places {
             let Some(batch) = self.batches.get_mut(&place.batch) else { continue };
             batch.links[place.row as usize] = Link::Gone;
@@ -147,10 +147,10 @@ impl HeldRows {
 
     /// Writes tombstones for the released rows, and the new rows that are still buffered.
     pub(super) fn write(&mut self, key_groups: u16, writer: &mut StateWriter) -> Result<()> {
-        let (void, unsaved) = self.slots.take();
-        writer.tombstones(NAME, VERSION, &void)?;
+        let (deleted, unsaved) = self.slots.take();
+        writer.tombstones(NAME, VERSION, &deleted)?;
         let new = self.batches.values().filter(|batch| batch.first_slot >= unsaved);
-        for HeldBatch { rows, links, first_slot, .. } in new {
+        for BufferedBatch { rows, links, first_slot, .. } in new {
             let is_held: BooleanArray =
                 links.iter().map(|link| Some(*link != Link::Gone)).collect();
             let rows = filter_record_batch(rows, &is_held)
@@ -183,6 +183,6 @@ impl HeldRows {
 
     /// Returns an estimate of the memory in use, in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.ledger.bytes() + self.links_bytes
+        self.buffers.bytes() + self.links_bytes
     }
 }

@@ -10,15 +10,14 @@ use super::local_window_aggregate::LocalRows;
 use super::partial_groups::Grouping;
 use super::slice_store::Slices;
 use super::slicing::{RowSelection, Span, divide_batch, divide_by_window, window_columns};
-use crate::batch::columns::conform;
-use crate::batch::columns::milliseconds;
+use crate::batch::columns::{cast_to_field, milliseconds};
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{
     FinalWindowAggregateSpec, OperatorNode, Window, WindowAggregateSpec, WindowSpec,
 };
 use crate::hash::hash_columns;
 use crate::operator::{Operator, OperatorContext, Output};
-use crate::state::table::watermarks::Passed;
+use crate::state::table::watermarks::KeyGroupWatermarks;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
 use crate::{Error, Result};
@@ -30,7 +29,7 @@ use crate::{Error, Result};
 ///
 /// In processing time, the output watermark derives from the clock instead of the input.
 ///
-/// State: the [`Slices`], [`Passed`] and, in processing time, the [`WindowClock`].
+/// State: the [`Slices`], [`KeyGroupWatermarks`] and, in processing time, the [`WindowClock`].
 pub(crate) struct WindowAggregate {
     window: WindowSpec,
     /// Whether the input consists of partial aggregates from the local phase.
@@ -38,7 +37,7 @@ pub(crate) struct WindowAggregate {
     slices: Slices,
     firing: Option<Firing>,
     /// Windows whose [time](Span::time) is at or below this watermark have fired.
-    passed: Passed,
+    watermarks: KeyGroupWatermarks,
     /// The clock, for processing-time windows.
     clock: Option<WindowClock>,
     /// The memory used by the last firing. It counts until the next rows or flush.
@@ -77,7 +76,10 @@ impl WindowAggregate {
             merges: false,
             slices: Slices::new(grouping),
             firing: None,
-            passed: Passed::new(context.key_groups.clone(), context.key_group_count),
+            watermarks: KeyGroupWatermarks::new(
+                context.key_groups.clone(),
+                context.key_group_count,
+            ),
             clock: match spec.window {
                 WindowSpec::ProcessingTime { window } => Some(WindowClock::new(window)),
                 WindowSpec::EventTime { .. } | WindowSpec::Attached { .. } => None,
@@ -146,9 +148,9 @@ impl WindowAggregate {
         keys: &[ArrayRef],
     ) -> Result<[RowSelection; 2]> {
         let last = self.last_window(slice).time();
-        Ok(if last > self.passed.for_some() {
+        Ok(if last > self.watermarks.maximum() {
             [rows, RowSelection::none()]
-        } else if last <= self.passed.for_all() {
+        } else if last <= self.watermarks.minimum() {
             [RowSelection::none(), rows]
         } else {
             let picked = keys.iter().map(|key| rows.pick(key)).collect::<Result<Vec<_>>>()?;
@@ -163,7 +165,7 @@ impl WindowAggregate {
         if !keys.is_empty() {
             hash_columns(keys, &mut hashes)?;
         }
-        Ok(hashes.into_iter().map(|hash| time <= self.passed.for_hash(hash)).collect())
+        Ok(hashes.into_iter().map(|hash| time <= self.watermarks.for_hash(hash)).collect())
     }
 
     fn last_window(&self, slice: Span) -> Span {
@@ -173,7 +175,7 @@ impl WindowAggregate {
     /// Returns the first window that has rows and has not fired, if it is due.
     fn next_due(&self, firing: Firing) -> Option<Span> {
         let is_open =
-            |window: Span| window.time() > self.passed.for_all() && Some(window) > firing.last;
+            |window: Span| window.time() > self.watermarks.minimum() && Some(window) > firing.last;
         let next = match cut(self.window) {
             None => self.slices.first(),
             Some(cut) => self.slices.spans().find_map(|slice| cut.first_window(slice, is_open)),
@@ -197,7 +199,7 @@ impl WindowAggregate {
         let columns = columns
             .into_iter()
             .zip(self.schema.fields())
-            .map(|(column, field)| conform(column, field))
+            .map(|(column, field)| cast_to_field(column, field))
             .collect::<Result<Vec<_>>>()?;
         // All batches share the same window columns.
         let of_window = window_columns(&vec![window; groups.min(TARGET_BATCH_ROWS)]);
@@ -220,7 +222,7 @@ impl WindowAggregate {
         columns: Vec<ArrayRef>,
         groups: usize,
     ) -> Result<(Vec<ArrayRef>, usize)> {
-        if window.time() > self.passed.for_some() {
+        if window.time() > self.watermarks.maximum() {
             return Ok((columns, groups));
         }
         let keys = &columns[..self.slices.grouping().num_keys()];
@@ -318,7 +320,7 @@ impl Operator for WindowAggregate {
         if self.clock.is_none() || firing.until < TimestampMs::MAX {
             // At the end of the input, windows of processing time fire early. The clock's time is
             // saved as it is, because another subtask may resume from it.
-            self.passed.advance(firing.until);
+            self.watermarks.advance(firing.until);
         }
         Ok(())
     }
@@ -328,11 +330,11 @@ impl Operator for WindowAggregate {
         if let Some(clock) = &self.clock {
             clock.write(writer)?;
         }
-        self.passed.write(writer)
+        self.watermarks.write(writer)
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
-        self.passed.restore(state)?;
+        self.watermarks.restore(state)?;
         self.slices.restore(state)?;
         match &mut self.clock {
             Some(clock) => clock.restore(state),

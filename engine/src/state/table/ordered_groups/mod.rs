@@ -14,14 +14,13 @@ use crate::batch::{TARGET_BATCH_ROWS, record_batch};
 use crate::graph::SortKey;
 use crate::hash::hash_columns;
 use crate::state::memory::group_table::GroupTable;
-use crate::state::memory::pages::{Pages, Place};
+use crate::state::memory::pages::{ArenaRef, Pages};
 use crate::state::memory::ranked::{RankedRow, RankedRows, RowBytes};
 use crate::state::table::columns::with_column;
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::TimestampMs;
-use crate::work;
-use crate::{Error, Result};
+use crate::{Error, Result, work};
 
 const NAME: &str = "rows";
 const VERSION: u16 = 1;
@@ -164,12 +163,12 @@ impl OrderedGroups {
 
     /// Returns the bytes of a row.
     #[inline]
-    pub(crate) fn row(&self, place: Place) -> &[u8] {
+    pub(crate) fn row(&self, place: ArenaRef) -> &[u8] {
         self.bytes.get(place)
     }
 
     /// Returns the encoded sort key of a row, which it shares with its peers.
-    pub(crate) fn order_of(&self, place: Place) -> &[u8] {
+    pub(crate) fn order_of(&self, place: ArenaRef) -> &[u8] {
         self.format.order_of(self.bytes.get(place))
     }
 
@@ -212,7 +211,7 @@ impl OrderedGroups {
     pub(crate) fn around(
         &self,
         id: u32,
-        place: Place,
+        place: ArenaRef,
     ) -> (impl Iterator<Item = &RankedRow>, impl Iterator<Item = &RankedRow>) {
         self.groups[id as usize].around(&self.bytes, self.bytes.get(place))
     }
@@ -227,7 +226,7 @@ impl OrderedGroups {
     }
 
     /// Decodes rows into a batch; `ids` has the group of each.
-    pub(crate) fn decode(&self, ids: &[u32], places: &[Place]) -> Result<RecordBatch> {
+    pub(crate) fn decode(&self, ids: &[u32], places: &[ArenaRef]) -> Result<RecordBatch> {
         work::count(places.len());
         let rows = places.iter().map(|place| self.bytes.get(*place));
         self.format.decode(&self.table.keys(ids)?, rows, ids.len())
@@ -242,7 +241,7 @@ impl OrderedGroups {
             }
         }
         if self.bytes.has_gaps() {
-            self.bytes = self.bytes.closed(self.groups.iter_mut());
+            self.bytes = self.bytes.compacted(self.groups.iter_mut());
         }
     }
 
@@ -302,7 +301,7 @@ impl OrderedGroups {
     fn write_some(
         &self,
         ids: &[u32],
-        places: &[Place],
+        places: &[ArenaRef],
         copies: Vec<i32>,
         writer: &mut StateWriter,
     ) -> Result<()> {
@@ -313,18 +312,18 @@ impl OrderedGroups {
 
     /// Restores the rows, and returns the non-empty groups.
     pub(crate) fn restore(&mut self, state: &StateReader) -> Result<Vec<u32>> {
-        let misfit = |reason: String| Error::Restore { what: "ordered rows".to_owned(), reason };
+        let mismatch = |reason: String| Error::Restore { what: "ordered rows".to_owned(), reason };
         let mut groups = Vec::new();
         for (times, rows) in self.table.saved(state)? {
             let columns = self.schema.fields().len();
             let copies = rows.columns().get(columns);
             let Some(copies) = copies.and_then(|copies| copies.as_primitive_opt::<Int32Type>())
             else {
-                return Err(misfit(format!("{} columns", rows.num_columns())));
+                return Err(mismatch(format!("{} columns", rows.num_columns())));
             };
             let own = rows.columns()[..columns].to_vec();
             let own = record_batch(self.schema.clone(), own, rows.num_rows())
-                .map_err(|error| misfit(error.to_string()))?;
+                .map_err(|error| mismatch(error.to_string()))?;
             let ids = self.intern(&own)?;
             self.format.encode(&own)?;
             self.table.restore_times(&ids, times.as_ref());

@@ -5,7 +5,7 @@ use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::row::{RowConverter, Rows, SortField};
 
-use crate::batch::columns::conform;
+use crate::batch::columns::cast_to_field;
 use crate::batch::record_batch;
 use crate::{Error, Result};
 
@@ -169,7 +169,7 @@ impl RowFormat {
                 Source::Key(key) => &keys[key],
                 Source::Row(place) => &rows[place],
             };
-            conform(column.clone(), field)
+            cast_to_field(column.clone(), field)
         });
         let columns = columns.collect::<Result<_>>()?;
         record_batch(self.schema.clone(), columns, count).map_err(failed)

@@ -33,11 +33,11 @@ const KEEP: ReplaceChildrenOptions = ReplaceChildrenOptions::new(ChildrenPropert
 ///
 /// # Errors
 /// Fails if DataFusion rejects the changed plan.
-pub(super) fn named(
+pub(super) fn instrument(
     mut plan: Arc<dyn ExecutionPlan>,
     cancelled: &CancellationToken,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let inputs = plan.children().into_iter().map(|input| named(Arc::clone(input), cancelled));
+    let inputs = plan.children().into_iter().map(|input| instrument(Arc::clone(input), cancelled));
     let inputs = inputs.collect::<Result<Vec<_>>>()?;
     if !inputs.is_empty() {
         plan = plan.replace_children(inputs, KEEP)?;
@@ -59,32 +59,32 @@ pub(super) fn named(
             checked_join(Arc::clone(&plan), cancelled)?
         };
     let properties = Arc::clone(plan.properties());
-    Ok(Arc::new(AsKnown { plan: named, properties, cancelled: cancelled.clone() }))
+    Ok(Arc::new(WithProperties { plan: named, properties, cancelled: cancelled.clone() }))
 }
 
-/// Returns a node without the wrapper that [`named`] put around it.
+/// Returns a node without the wrapper that [`instrument`] put around it.
 pub(super) fn unwrapped(node: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan> {
-    node.downcast_ref::<AsKnown>().map_or(node, |wrapper| &wrapper.plan)
+    node.downcast_ref::<WithProperties>().map_or(node, |wrapper| &wrapper.plan)
 }
 
 /// A node that keeps its original properties, such as orderings and constant columns, which
 /// DataFusion cannot derive from the wrapped expressions.
 #[derive(Debug)]
-struct AsKnown {
+struct WithProperties {
     plan: Arc<dyn ExecutionPlan>,
     properties: Arc<PlanProperties>,
     cancelled: CancellationToken,
 }
 
-impl DisplayAs for AsKnown {
+impl DisplayAs for WithProperties {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl ExecutionPlan for AsKnown {
+impl ExecutionPlan for WithProperties {
     fn name(&self) -> &'static str {
-        "AsKnown"
+        "WithProperties"
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {

@@ -10,13 +10,11 @@ use arrow::row::{RowConverter, SortField};
 
 use crate::batch::{Batch, TARGET_BATCH_ROWS};
 use crate::graph::{ChangelogMode, MaterializeSpec, OperatorNode};
-use crate::hash::hash_keys;
-use crate::hash::{hash_columns, key_group};
+use crate::hash::{hash_columns, hash_keys, key_group};
 use crate::operator::{Operator, OperatorContext, Output};
 use crate::state::memory::group_table::GroupTable;
 use crate::state::memory::pages::Pages;
-use crate::state::table::columns::numbers;
-use crate::state::table::columns::part;
+use crate::state::table::columns::{int64_column, unnamed_batch};
 use crate::state::table::keyed_table::KeyedTable;
 use crate::state::{Counts, StateReader, StateWriter};
 use crate::time::{TimestampMs, Watermark};
@@ -163,7 +161,7 @@ impl Materialize {
         columns.push(Arc::new(Int64Array::from_iter_values(
             ids.iter().map(|id| copies(id).weight.into()),
         )));
-        let rows = part(columns, ids.len())?;
+        let rows = unnamed_batch(columns, ids.len())?;
         let groups = hash_keys(&rows, &self.spec.keys)?
             .into_iter()
             .map(|hash| key_group(hash, self.key_group_count));
@@ -219,17 +217,17 @@ impl Operator for Materialize {
         writer.list(
             ARRIVALS,
             VERSION,
-            part(vec![Arc::new(Int64Array::from(vec![self.arrivals]))], 1)?,
+            unnamed_batch(vec![Arc::new(Int64Array::from(vec![self.arrivals]))], 1)?,
         )
     }
 
     fn restore(&mut self, state: &StateReader) -> Result<()> {
         for rows in state.list(ARRIVALS, VERSION)? {
-            self.arrivals = self.arrivals.max(numbers(&rows, 0)?.value(0));
+            self.arrivals = self.arrivals.max(int64_column(&rows, 0)?.value(0));
         }
         let columns = self.output.fields().len();
         for (times, rows) in self.table.saved(state)? {
-            let weights = numbers(&rows, columns)?;
+            let weights = int64_column(&rows, columns)?;
             let (own, values) =
                 rows.columns()[..columns].split_at(columns - self.spec.values.len() - 1);
             let ids = self.find(rows.num_rows(), own)?;
