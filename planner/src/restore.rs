@@ -15,7 +15,8 @@ use crate::statement::{ObjectKind, Statement};
 
 /// The newest version of the catalog's format that this release reads.
 const VERSION: u32 = 1;
-/// Begins the first line of a catalog, followed by its version. Version 1 is written without that line.
+/// The prefix of a catalog's first line, which the version follows. Version 1 is written without
+/// that line.
 const HEADER: &str = "-- rainstorm catalog ";
 
 /// Builds a catalog from its script.

@@ -14,7 +14,7 @@ use sqlparser::ast::{Expr, GroupByExpr, Query, Select, Spanned, Value, Visitor};
 use crate::parse::call;
 use crate::visit::{change_expressions, visit, visit_expressions};
 
-/// Marks the casts of a query by which alone two of its columns differ.
+/// Marks the casts that are the only difference between two columns of a query.
 pub(super) fn disambiguate_casts(query: &mut Query, functions: &Registry) {
     let mut named = Named { functions, by_name: BTreeMap::new() };
     let _ = visit(query, &mut named);

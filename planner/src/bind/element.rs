@@ -10,10 +10,9 @@ use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawFieldAcce
 use datafusion::logical_expr::{Expr, ExprSchemable, GetFieldAccess, ScalarUDF, lit};
 use rainstorm_engine::function::Registry;
 
-/// Plans the first as the first of the values that the map has under the key: DataFusion looks a key
-/// up as it does the name of a field, which has to be a literal. Plans the others by the registry's
-/// functions, which take any place. Of `ARRAY_AGG(…)[n]` DataFusion makes NTH_VALUE, which takes
-/// literals alone and knows no DISTINCT.
+/// Plans subscripts with the registry's functions, which accept any expression as the index.
+/// DataFusion looks up a map key like a field name, which must be a literal. It also turns
+/// `ARRAY_AGG(…)[n]` into `NTH_VALUE`, which accepts only literals and lacks DISTINCT.
 #[derive(Debug)]
 pub(super) struct ElementPlanner {
     /// Returns the values under a key, as an array.
@@ -25,7 +24,7 @@ pub(super) struct ElementPlanner {
 }
 
 impl ElementPlanner {
-    /// Makes a planner, where the functions are known that it plans with.
+    /// Creates the planner, if the registry has the functions that it needs.
     pub(super) fn new(functions: &Registry) -> Option<Self> {
         let function = |name| functions.udf(name).ok();
         Some(Self {

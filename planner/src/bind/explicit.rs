@@ -14,9 +14,10 @@ use sqlparser::ast::{
 use crate::parse::call;
 use crate::visit::{change_expressions, visit_expressions, visit_mut};
 
-/// Writes RANGE UNBOUNDED PRECEDING behind each ORDER BY. DataFusion makes it ROWS where it takes a
-/// column for a key, as it does above UNNEST, and rows that are equal would not count together.
-/// Writes arrays in UNNEST as calls: between brackets it knows no columns of the tables before.
+/// Adds the default frame, RANGE UNBOUNDED PRECEDING, to each ordered window. DataFusion would use
+/// ROWS if it believes the sort key to be unique, as it wrongly does above UNNEST, and peers would
+/// not be aggregated together. Also rewrites array literals in UNNEST to calls, because DataFusion
+/// does not resolve lateral columns inside brackets.
 pub(super) fn make_explicit(query: &mut Query) {
     let ControlFlow::Continue(()) = visit_mut(query, &mut Explicit);
 }

@@ -14,7 +14,7 @@ use crate::catalog::CatalogTable;
 use crate::hint;
 use crate::statement::TableOption;
 
-/// Plans tables with hints, which have been checked where names were resolved.
+/// Plans tables with OPTIONS hints, which name resolution has already validated.
 #[derive(Debug)]
 pub(super) struct HintedTablePlanner;
 

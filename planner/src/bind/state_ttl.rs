@@ -19,7 +19,7 @@ use crate::visit::visit_mut;
 /// The prefix of the alias that carries a TTL. The duration follows it.
 const MARK: &str = "time to live ";
 
-/// Puts the tables that hints name in parentheses, and plans these.
+/// Wraps hinted tables in parentheses, and plans the wrapped tables.
 #[derive(Debug)]
 pub(super) struct StateTtlPlanner;
 

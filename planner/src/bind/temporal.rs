@@ -13,7 +13,7 @@ use sqlparser::tokenizer::Span;
 use crate::error::{fail, unsupported};
 use crate::stream::{TemporalTable, TimeColumn, as_of, plan_of, time_of};
 
-/// Plans tables with a time, which DataFusion would read without it.
+/// Plans tables with FOR SYSTEM_TIME AS OF, which DataFusion would ignore.
 #[derive(Debug)]
 pub(super) struct TemporalTablePlanner;
 

@@ -16,7 +16,8 @@ use sqlparser::ast::{Ident, TableAliasColumnDef, TableFactor};
 const ELEMENT: &str = "element";
 const ORDINALITY: &str = "ordinality";
 
-/// Plans it, with the function that gives elements their places. Rows are taken apart where there are names for that.
+/// Plans UNNEST, with the function that numbers the elements. ROW elements are split into fields if
+/// the alias has enough column names.
 #[derive(Debug)]
 pub(super) struct UnnestPlanner(pub(super) Option<Arc<ScalarUDF>>);
 

@@ -148,7 +148,7 @@ impl TableDefinition {
         }
     }
 
-    /// Tells whether it is a changelog whose lines replace those of their key.
+    /// Tells whether this is an upsert table, whose lines replace earlier lines with the same key.
     pub(crate) fn has_upserts(&self) -> bool {
         has_upserts(&self.options)
     }

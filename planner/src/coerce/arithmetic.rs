@@ -221,7 +221,8 @@ impl Walk<'_> {
         self.chain_of(&operators, call.args.into_iter().chain([right]))
     }
 
-    /// Makes one call of floating point arithmetic, or of intervals that move a time, that is no longer a short chain.
+    /// Merges a long chain of floating-point arithmetic, or of intervals added to a time, into one
+    /// call.
     fn long_chain(
         &self,
         last: Arithmetic,

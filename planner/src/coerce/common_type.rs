@@ -68,8 +68,8 @@ fn comparison_types(types: &[DataType]) -> Option<Vec<DataType>> {
     has_decimals.then(exact).flatten().or_else(|| unified_types(types))
 }
 
-/// Returns the one type to give to the results of a CASE. Until it has been coerced its type is that of
-/// the first of them, and that is what queries in it take its columns to be.
+/// Returns the common type for the results of a CASE. Before coercion a CASE has the type of its
+/// first result, which subqueries would wrongly assume for their outer references.
 fn case_result_types(types: &[DataType]) -> Option<Vec<DataType>> {
     let agreed = unified_types(types);
     let now = agreed.as_deref().unwrap_or(types);

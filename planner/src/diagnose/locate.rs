@@ -78,7 +78,7 @@ fn only<T: Visit>(node: &T, mut span: impl FnMut(&Expr) -> Option<Span>) -> Opti
     }
 }
 
-/// Finds the first place of the construct that a message names.
+/// Finds the first occurrence of the construct that a message names.
 pub(super) fn construct_in<T: Visit>(message: &str, node: &T) -> Option<Span> {
     let mut constructs = Constructs::default();
     let _ = visit(node, &mut constructs);

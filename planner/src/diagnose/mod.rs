@@ -105,7 +105,7 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
                 collect(error, diagnostic, errors);
             }
         }
-        // Complaints of ours that came through DataFusion's planner.
+        // Our own errors, which passed through DataFusion's planner.
         DataFusionError::External(inner) if inner.is::<SqlErrors>() => {
             errors.extend(
                 inner.downcast_ref::<SqlErrors>().into_iter().flat_map(|all| all.0.clone()),
@@ -127,12 +127,12 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
             let span = diagnostic.and_then(|diagnostic| diagnostic.span);
             let span = span.filter(|_| place == Place::Expression);
             let span = span.as_ref().map_or_else(Span::empty, span_from);
-            let mut complaint = SqlError::at(code, span, message);
-            complaint.help = help.or_else(|| {
+            let mut sql_error = SqlError::at(code, span, message);
+            sql_error.help = help.or_else(|| {
                 let help = diagnostic.and_then(|diagnostic| diagnostic.helps.first());
                 help.map(|help| tidy(&help.message))
             });
-            errors.push(complaint);
+            errors.push(sql_error);
         }
     }
 }

@@ -131,7 +131,8 @@ fn are_partners_together(ports: &[Colocation], on: &[(usize, usize)]) -> bool {
     }
 }
 
-/// Tells whether a sink can take rows: all changes of one key go through one writer, in their order.
+/// Tells whether a sink's input is partitioned correctly: all changes of one key must reach one
+/// writer, in order.
 fn takes(sink: &SinkSpec, rows: &Colocation) -> bool {
     match &sink.target {
         SinkTarget::Connector { primary_key, .. } => {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use rainstorm_engine::graph::{ChangelogMode, OperatorSpec, SinkSpec, SourceSpec};
 
-/// A node's place in its [`Flow`]. Inputs have lower ones than what they feed.
+/// The index of a node in its [`Flow`]. Inputs have lower indices than their consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FlowId(pub(super) usize);
 
@@ -54,14 +54,15 @@ pub(super) struct FlowNode {
     pub(super) schema: SchemaRef,
     pub(super) changelog: ChangelogMode,
     pub(super) parallelism: usize,
-    /// The columns by whose hash rows are divided among subtasks, if by one.
+    /// The columns by which the output is hash-partitioned, if any.
     pub(super) partitioned: Option<Vec<usize>>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Flow {
     nodes: Vec<FlowNode>,
-    /// Whether what is added has to run as one task. It is then never one with what need not, at any parallelism.
+    /// Whether new nodes must run as one task to preserve order. Such a node is never merged with
+    /// one that need not, at any parallelism.
     pub(super) in_order: bool,
     /// The same of each node.
     were_in_order: Vec<bool>,
@@ -92,8 +93,8 @@ impl Flow {
         &self.nodes[id.0].schema
     }
 
-    /// Adds an operator with one input that leaves rows where they are. `place_of` tells where it
-    /// has a column of its input, if anywhere.
+    /// Adds a single-input operator that keeps the partitioning. `place_of` maps an input column to
+    /// its output index, if it has one.
     pub(super) fn chain(
         &mut self,
         input: FlowId,

@@ -25,16 +25,16 @@ pub(super) enum Slot {
     Window(WindowPart),
 }
 
-/// Windows that rows are still to be put into: an aggregate does it in passing.
+/// A window that is not assigned yet. A window aggregation assigns it without a separate operator.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PendingWindow {
     pub(super) window: Window,
-    /// The time's column in the nodes; `None` where the clock decides.
+    /// The index of the time column in the nodes, or `None` for processing time.
     pub(super) time: Option<usize>,
 }
 
 impl PendingWindow {
-    /// Returns the window with the time's column at this place.
+    /// Returns the window's specification, with the time column at this index.
     pub(super) fn spec(self, time: Option<usize>) -> WindowSpec {
         let window = self.window;
         match time {
@@ -70,7 +70,7 @@ impl Relation {
         Ok(flow.schema(*first))
     }
 
-    /// Returns the node's column of a logical one.
+    /// Maps a logical column to its physical index.
     pub(super) fn node_column(&self, column: usize) -> Option<usize> {
         match self.columns.get(column)? {
             Slot::Node(index) => Some(*index),
@@ -78,7 +78,7 @@ impl Relation {
         }
     }
 
-    /// Makes an expression over a logical schema one over the nodes' columns.
+    /// Converts an expression over a logical schema to one over the nodes' columns.
     pub(super) fn expr(
         &self,
         flow: &Flow,
@@ -118,7 +118,7 @@ impl Relation {
         })
     }
 
-    /// Puts rows into their windows where that has not been done.
+    /// Assigns rows to the pending window, if there is one.
     pub(super) fn assign_windows(mut self, flow: &mut Flow) -> Result<Self> {
         let Some(pending) = self.pending.take() else { return Ok(self) };
         let spec = pending.spec(pending.time);
@@ -140,8 +140,7 @@ impl Relation {
         Ok(self)
     }
 
-    /// Computes columns in every node. Given are the expressions over the nodes' columns with
-    /// their fields; `place` of what was there before is up to the caller.
+    /// Adds a projection to every node. The caller must update the column mapping.
     pub(super) fn project(
         &self,
         flow: &mut Flow,
@@ -164,8 +163,8 @@ impl Relation {
             .collect()
     }
 
-    /// Makes the nodes' columns exactly the logical ones, each once, then `extra` ones over the
-    /// nodes' columns. Returns the places of the extra ones.
+    /// Projects the nodes to the distinct logical columns, followed by the `extra` expressions.
+    /// Returns the indices of the extra columns.
     pub(super) fn compact(
         mut self,
         flow: &mut Flow,
@@ -187,21 +186,21 @@ impl Relation {
     }
 }
 
-/// The columns of a node to be.
+/// The output columns of a projection that is being built.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     pub(super) outputs: Vec<(Arc<dyn PhysicalExpr>, FieldRef)>,
 }
 
 impl Layout {
-    /// Keeps a column and returns its new place.
+    /// Keeps an input column and returns its new index.
     pub(super) fn keep(&mut self, index: usize, schema: &SchemaRef) -> usize {
         let field = &schema.fields()[index];
         let expr: Arc<dyn PhysicalExpr> = Arc::new(Column::new(field.name(), index));
         self.add(&expr, field)
     }
 
-    /// Adds an expression, unless it is there, and returns its place.
+    /// Adds an expression unless it is already present, and returns its index.
     pub(super) fn add(&mut self, expr: &Arc<dyn PhysicalExpr>, field: &FieldRef) -> usize {
         let found = self.outputs.iter().position(|(known, _)| known == expr);
         found.unwrap_or_else(|| {
@@ -217,7 +216,7 @@ impl Layout {
         })
     }
 
-    /// Tells whether nothing is computed, dropped, renamed or moved, nor may be NULL that was not.
+    /// Tells whether the layout keeps all columns with their order, names and nullability.
     pub(super) fn is_identity(&self, schema: &SchemaRef) -> bool {
         let columns = schema.fields();
         self.outputs.len() == columns.len()

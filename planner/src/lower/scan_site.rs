@@ -20,7 +20,7 @@ use crate::stream::{TemporalTable, Watermark, is_lookup, node_of, unaliased};
 use crate::visit::Rewrite;
 use crate::walk::is_subquery;
 
-/// One place of a plan that reads a table.
+/// A scan with the filters, projections and watermark directly above it.
 #[derive(Debug, Clone)]
 pub(super) struct ScanSite {
     pub(super) table: Arc<TableDefinition>,
@@ -39,7 +39,7 @@ pub(super) struct ScanSite {
 }
 
 impl ScanSite {
-    /// Reads a plan as a site, `None` where it is more than that.
+    /// Converts a plan to a site, or returns `None` if it has other nodes.
     pub(super) fn of(plan: &LogicalPlan) -> Option<Self> {
         match plan {
             LogicalPlan::TableScan(scan) => {
@@ -203,14 +203,14 @@ fn leaves(expr: &Expr, time: Option<&Expr>) -> Vec<Expr> {
     columns
 }
 
-/// The sources of the plans that become one graph, each with what any of its sites needs.
+/// The sources of one job graph. Each has the columns that any of its sites needs.
 #[derive(Debug, Default)]
 pub(super) struct ScanSites {
     pub(super) merged: Vec<ScanSite>,
 }
 
 impl ScanSites {
-    /// Finds the sites of a plan that is part of so many lookup joins' tables.
+    /// Collects the sites of a plan that is enclosed by `lookups` lookup tables.
     pub(super) fn collect(&mut self, plan: &LogicalPlan, lookups: usize) {
         if let Some(site) = ScanSite::of(plan) {
             self.add(ScanSite { lookups, ..site });

@@ -15,7 +15,7 @@ use rainstorm_engine::{OperatorId, StageId};
 
 use super::flow::{Distribution, FlowId, FlowKind, FlowNode, Port};
 
-/// Drops what feeds nothing and joins projections that follow each other.
+/// Drops unused nodes and merges adjacent projections.
 pub(super) fn tidy(nodes: &mut Vec<FlowNode>) -> Result<()> {
     drop_unused(nodes);
     join_projections(nodes)?;

@@ -54,7 +54,8 @@ fn project_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     }))
 }
 
-/// Returns the calls of a node that are, or may be, copied. A join has no one input in which they could be made.
+/// Returns the calls of a node that are, or may be, duplicated. A join is skipped, because it has
+/// no single input to compute them in.
 fn copied_calls(plan: &LogicalPlan) -> Vec<Expr> {
     let (exprs, input): (&[Expr], _) = match plan {
         LogicalPlan::Projection(select) => (&select.expr, &select.input),
@@ -89,7 +90,8 @@ fn calls_of_clauses(plan: &LogicalPlan) -> Vec<&Expr> {
     exprs.iter().flat_map(nondeterministic_calls).chain(calls_of_clauses(input)).collect()
 }
 
-/// Makes the calls below a node, and below those clauses that have some of them too. Returns the names of their columns.
+/// Computes the calls below a node, and below the clauses under it that share some of them. Returns
+/// the names of their columns.
 fn with_columns(plan: LogicalPlan, calls: &[Expr]) -> Result<(LogicalPlan, Vec<String>)> {
     let mut names = Vec::new();
     let plan = plan.map_children(|mut input| {

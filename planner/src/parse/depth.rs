@@ -9,7 +9,8 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::error::{SqlError, SqlErrorCode};
 
-/// Operators on one way through an expression. Tests show that stacks are deep enough for it.
+/// The maximum number of operators on one path through an expression. Tests show that the stack
+/// suffices.
 pub(super) const OPERATORS_MAX: usize = 1000;
 
 /// Parentheses, brackets and CASEs inside each other.
@@ -22,7 +23,8 @@ pub(super) const RECURSION_MAX: usize = 3 * NESTED_MAX + OPERATORS_MAX + 10;
 /// Items of one IN list, rows of one VALUES, or items of any other list.
 const ITEMS_MAX: usize = 250_000;
 
-/// Set operations and joins on one way through a query. Plans need more stack than expressions.
+/// The maximum number of set operations and joins on one path through a query. Plans need more
+/// stack than expressions.
 pub(super) const QUERIES_MAX: usize = 200;
 
 /// Refuses a statement that is nested too deeply.
@@ -135,8 +137,8 @@ impl Depth {
 struct Level {
     /// Operators of the expression that has begun, and set operations and joins of the query.
     own: Depth,
-    /// Multiplications and divisions of the term that has begun, and of the longest one: `a * b + c *
-    /// d` is no deeper than `a * b + c`.
+    /// The multiplications and divisions in the current term, and in the longest one.
+    /// `a * b + c * d` is no deeper than `a * b + c`.
     factors: usize,
     most_factors: usize,
     /// ANDs and ORs of the expression that has begun.

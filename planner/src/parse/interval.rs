@@ -29,7 +29,7 @@ const RANGES: &[&[&str]] = &[&["YEAR", "MONTH"], &["DAY", "HOUR", "MINUTE", "SEC
 /// Parses `INTERVAL 'value' unit [TO unit]`, or a value with its units inside.
 ///
 /// # Errors
-/// A number without a unit, and a value that is not one of its range.
+/// If a number has no unit, or a value does not match its range of units.
 pub(crate) fn parse(parser: &mut Parser) -> Result<Expr, ParserError> {
     parser.next_token();
     let value = parser.next_token();

@@ -374,7 +374,7 @@ impl StatementParser<'_> {
         error
     }
 
-    /// Complains about the next token: as not supported where it is a known word of SQL.
+    /// Fails at the next token: as unsupported if it is a SQL keyword, else as a syntax error.
     fn unsupported_or_expected<T>(&mut self, expected: &str) -> Result<T, SqlError> {
         let found = self.parser.peek_token();
         if let Token::Word(word) = &found.token

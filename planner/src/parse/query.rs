@@ -81,7 +81,7 @@ impl StatementParser<'_> {
         Ok(Statement::Insert(inserts))
     }
 
-    /// Reads a name that may be that of a table of the system, which has its schema in it.
+    /// Parses a name that may be the schema-qualified name of a system table.
     pub(super) fn parse_dotted_name(&mut self) -> Result<Ident, SqlError> {
         let [_, second] = self.parser.peek_tokens();
         let is_schema = self.next_is("rainstorm") || self.next_is("information_schema");

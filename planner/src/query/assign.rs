@@ -301,7 +301,7 @@ fn always_fits(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// Tells whether every value of a type is one of another, or fails aloud.
+/// Tells whether a type can be assigned to another without silently losing values.
 pub(super) fn fits(from: &DataType, to: &DataType) -> bool {
     from == to || loses_nothing(from, to)
 }

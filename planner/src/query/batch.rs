@@ -67,7 +67,7 @@ impl From<BatchError> for SqlErrors {
 }
 
 impl BatchPlan {
-    /// Plans a query whose types are coerced.
+    /// Optimizes an analyzed plan for the batch engine. `diagnose` converts DataFusion's errors.
     ///
     /// # Errors
     /// `Unsupported`, with the construct's name.
@@ -97,8 +97,8 @@ impl BatchPlan {
     }
 }
 
-/// Takes away watermarks and times to live: nothing waits or expires where all rows are there.
-/// Rows do not arrive over time either, so aggregates that depend on their order get an explicit one.
+/// Removes watermarks and TTLs, because nothing waits or expires in batch mode. Rows have no
+/// arrival order either, so aggregates that depend on one get an explicit order.
 pub(super) fn without_time(plan: LogicalPlan) -> Result<LogicalPlan> {
     let without = plan.rewrite_up(|node| {
         let watermarked = node_of::<Watermark>(&node).map(|watermark| &watermark.input);

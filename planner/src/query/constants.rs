@@ -11,7 +11,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator, Projection, when};
 
-/// Hides such equalities in an optimised plan.
+/// Hides such equalities in an optimized plan.
 pub(super) fn hide_equalities(plan: LogicalPlan) -> Result<LogicalPlan> {
     of_plan(plan, false)
 }

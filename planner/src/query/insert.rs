@@ -172,7 +172,7 @@ impl BoundInsert {
         })
     }
 
-    /// Returns the rows' plan and what is asked of them.
+    /// Returns the plan and, for streaming, the kind of output that it must produce.
     pub(super) fn plan(&self) -> Planned<(&LogicalPlan, Results), &LogicalPlan> {
         match &self.rows {
             Planned::Stream(rows) => Planned::Stream((&rows.plan, rows.results)),

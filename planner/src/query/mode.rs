@@ -41,10 +41,10 @@ pub(super) struct Inputs {
 }
 
 impl Inputs {
-    /// Looks at the tables of a bound query.
+    /// Inspects the tables and nodes of a bound query.
     ///
     /// # Errors
-    /// Options of tables that are wrong.
+    /// If a table's options are invalid.
     pub(super) fn of(plan: &LogicalPlan) -> DataFusionResult<Self> {
         let mut inputs = Self {
             unbounded: None,
@@ -108,7 +108,8 @@ fn orders_by_arrival(node: &LogicalPlan) -> DataFusionResult<bool> {
     Ok(goes_by_arrival(order_by, input.schema(), &derive(input, Results::Changes)?.properties))
 }
 
-/// Tells whether a node has totals or values of queries: in a stream each change of these touches all rows.
+/// Tells whether a node has grouping sets or scalar subqueries. In a stream, each change of a total
+/// or of a subquery's value touches all rows.
 fn suits_batch(node: &LogicalPlan) -> DataFusionResult<bool> {
     let is_total = |part: &Expr| Ok(matches!(part, Expr::GroupingSet(_) | Expr::ScalarSubquery(_)));
     let mut found = false;

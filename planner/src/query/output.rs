@@ -18,7 +18,7 @@ use crate::stream::{Results, derive, unaliased};
 /// A query with its outermost ORDER BY, OFFSET and LIMIT taken off.
 #[derive(Debug)]
 pub(super) struct Output {
-    /// The rows, with further columns for what they are sorted by.
+    /// The plan, with extra columns for sort keys.
     pub(super) plan: LogicalPlan,
     /// How many columns the query has.
     pub(super) visible: usize,
@@ -28,7 +28,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Returns LIMIT and OFFSET where rows need not be sorted before.
+    /// Returns LIMIT and OFFSET if there is no ORDER BY.
     pub(super) fn first_rows(&self) -> Option<LimitSpec> {
         let limits = self.limit.is_some() || self.offset > 0;
         (limits && self.order_by.is_empty()).then(|| LimitSpec {
@@ -37,7 +37,7 @@ impl Output {
         })
     }
 
-    /// Leaves LIMIT to the job where it is a Top-N.
+    /// Moves the LIMIT into the job if it needs a Top-N.
     pub(super) fn updating(self) -> Result<Self> {
         let Some(count) = self.limit else { return Ok(self) };
         let known = derive(&self.plan, Results::Changes)?.properties;

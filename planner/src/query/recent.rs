@@ -16,7 +16,7 @@ use datafusion::logical_expr::{ColumnarValue, Expr, Filter, LogicalPlan, lit};
 use crate::catalog::CatalogTable;
 use crate::lower::physical;
 
-/// Adds to a filter of the logs what follows from it at the present time.
+/// Adds to a filter on the logs the lower time bounds that hold at the current time.
 pub(super) fn with_present_bounds(mut filter: Filter) -> Filter {
     if reads_system(&filter.input) {
         let bounds: Vec<Expr> =

@@ -24,7 +24,8 @@ use crate::visit::Rewrite as _;
 const CATALOG: &str = "rainstorm";
 const SCHEMA: &str = "public";
 
-/// Binds a query that is to run. With `follows` logs are a stream.
+/// Binds a query for execution, and fills in the system tables. With `follows`, the logs are
+/// unbounded.
 ///
 /// # Errors
 /// As [`bind_query`].

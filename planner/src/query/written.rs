@@ -20,7 +20,7 @@ pub(super) struct SourceExprs<'a> {
 }
 
 impl<'a> SourceExprs<'a> {
-    /// Follows a plan's column to where it is written.
+    /// Traces a column of a plan to the expressions that produce it.
     pub(super) fn of(plan: &'a LogicalPlan, index: usize) -> Option<Self> {
         match plan {
             LogicalPlan::Values(values) => {
@@ -51,7 +51,7 @@ impl<'a> SourceExprs<'a> {
         }
     }
 
-    /// Finds the first expression whose value may not keep what it says as one of another type.
+    /// Finds the first expression whose value may change if it is cast to `to`.
     ///
     /// # Errors
     /// The row and the error of the first constant that cannot be cast to the type.

@@ -28,7 +28,7 @@ pub(super) fn of_merged(name: &Ident, scope: &Scope<'_>) -> Option<Expr> {
 }
 
 impl Resolver<'_> {
-    /// Resolves an expression and returns its type, where it is that of a column.
+    /// Resolves an expression, and returns its type if it is a column or a field.
     pub(super) fn typed_expression(
         &mut self,
         expr: &mut Expr,
@@ -87,8 +87,8 @@ impl Resolver<'_> {
         None
     }
 
-    /// Resolves `relation.column.field…` or `column.field…` in place and returns its type. A
-    /// relation, also one of a query around, comes before a column that has no such field.
+    /// Resolves `relation.column.field…` or `column.field…` in place, and returns its type. A
+    /// relation, even one of an outer query, takes precedence over a column that lacks the field.
     pub(super) fn compound_identifier(
         &mut self,
         expr: &mut Expr,
@@ -179,8 +179,8 @@ impl Resolver<'_> {
         }
     }
 
-    /// Refuses `column IN (SELECT …)` in a subquery where the column is of the query around:
-    /// DataFusion joins the two queries inside on it.
+    /// Rejects `column IN (SELECT …)` in a subquery if the column belongs to the outer query.
+    /// DataFusion would join the two inner queries on it.
     pub(super) fn no_outer_operand(&mut self, operand: &Expr, scope: &Scope<'_>) {
         let found = visit_expressions(operand, |part| {
             let name = match part {

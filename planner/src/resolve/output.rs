@@ -53,7 +53,7 @@ pub(super) fn name_apart(items: &mut [SelectItem], starts: &[usize], columns: &m
     }
 }
 
-/// Writes an expression as it was written before it was parsed.
+/// Formats an expression as the user wrote it.
 pub(super) fn written(expr: &Expr) -> String {
     let mut expr = expr.clone();
     change_expressions(&mut expr, |part| {
@@ -77,8 +77,8 @@ fn map_written(expr: &Expr) -> Option<String> {
     Some(format!("MAP[{}]", entries.collect::<Vec<_>>().join(", ")))
 }
 
-/// Sorts by a column what is written in ORDER BY as it is in SELECT DISTINCT: of the rows that are
-/// left only the columns are known.
+/// Replaces ORDER BY expressions that SELECT DISTINCT also selects with their aliases. After
+/// DISTINCT only the selected columns exist.
 pub(super) fn order_by_selected(items: &[SelectItem], order_by: &mut OrderBy) {
     let OrderByKind::Expressions(by) = &mut order_by.kind else { return };
     for by in by {
@@ -106,8 +106,8 @@ pub(super) fn field_name(expr: &Expr, scope: &Scope<'_>) -> Option<String> {
     rest.last().filter(|_| is_field).map(|name| name.value.clone())
 }
 
-/// Writes `column.*` as the fields of the column, and wildcards over several relations as their
-/// columns, whose names can be the same; other items stay.
+/// Expands `column.*` to the column's fields, and a wildcard over several relations to qualified
+/// columns, whose names may repeat. Other items are unchanged.
 pub(super) fn written_out(item: SelectItem, scope: &Scope<'_>) -> Vec<SelectItem> {
     let items = match &item {
         SelectItem::Wildcard(options) => star::written_out(options.wildcard_token.0.span, scope),

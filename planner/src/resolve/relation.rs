@@ -22,7 +22,7 @@ use crate::table_options::check_hint;
 const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
 
 impl Resolver<'_> {
-    /// Resolves a table with what is joined to it, and returns the columns that `*` gives of it.
+    /// Resolves a table and its joins, and returns the columns that `*` expands to.
     pub(super) fn table_with_joins(
         &mut self,
         table: &mut TableWithJoins,

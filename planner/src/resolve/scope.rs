@@ -17,7 +17,7 @@ pub(super) struct OutputColumn {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Columns {
     pub(super) list: Vec<OutputColumn>,
-    /// There may be others, which only binding knows.
+    /// Whether there may be more columns, which only binding knows.
     pub(super) open: bool,
 }
 
@@ -75,7 +75,7 @@ impl Columns {
         self
     }
 
-    /// Finds a column exactly as written, else whatever its case.
+    /// Finds a column by its exact name, or else case-insensitively.
     pub(super) fn find(&self, name: &str) -> Match<'_> {
         if let Some(column) = self.exact(name) {
             return Match::One(column);
@@ -115,7 +115,8 @@ pub(super) struct Scope<'a> {
     pub(super) aliases: Columns,
     /// Whether a join has merged columns of one name.
     pub(super) merged: bool,
-    /// Those of them that DataFusion does not hear of, the latest last.
+    /// The merged keys of joins that were rewritten to ON, oldest first. DataFusion does not know
+    /// them.
     pub(super) keys: Vec<StarColumn>,
     /// The scope of the query around this one.
     pub(super) outer: Option<&'a Scope<'a>>,
@@ -157,7 +158,8 @@ impl Scope<'_> {
         }
     }
 
-    /// Returns the relation whose column a name means, where a join has made one column of several.
+    /// Returns the relation to qualify a name with, if a join has merged several columns of that
+    /// name.
     pub(super) fn merged_from(&self, name: &str) -> Option<&str> {
         if !self.merged || self.aliases.exact(name).is_some() {
             return None;
@@ -185,7 +187,7 @@ impl Scope<'_> {
         Match::Several(std::iter::once(first).chain(others).map(qualified).collect())
     }
 
-    /// Finds a relation by its qualifier, exactly as written, else whatever its case.
+    /// Finds a relation by its exact qualifier, or else case-insensitively.
     pub(super) fn relation(&self, name: &str) -> Option<&RelationScope> {
         let named = |relation: &&RelationScope| relation.qualifier.as_deref() == Some(name);
         self.relations.iter().find(named).or_else(|| {

@@ -10,7 +10,8 @@ use crate::parse::call;
 /// A column that `*` gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StarColumn {
-    /// The index of its relation in the scope. A key of FULL JOIN … USING has several, and the first value that they have.
+    /// The index of the column's relation in the scope. A key of FULL JOIN … USING has several, and
+    /// its value is the first that is not NULL.
     pub(super) relations: Vec<usize>,
     pub(super) name: String,
 }
@@ -39,8 +40,8 @@ pub(super) fn of_relation(index: usize, relation: &RelationScope) -> Vec<StarCol
     names.map(|name| StarColumn { relations: vec![index], name: name.to_owned() }).collect()
 }
 
-/// Returns the columns of a join. Those that USING or NATURAL makes one come first, from the sides
-/// whose rows are kept; a semi or anti join shows only one of its sides.
+/// Returns the columns of a join. Those that USING or NATURAL merges come first, and are taken from
+/// the preserved sides. A semi or anti join has the columns of only one side.
 pub(super) fn of_join(
     operator: &mut JoinOperator,
     left: Vec<StarColumn>,
@@ -72,8 +73,8 @@ pub(super) fn of_join(
     columns
 }
 
-/// Returns the names of the columns that a join makes one: those of USING as they are written,
-/// those of NATURAL in the order of the left side.
+/// Returns the names of the columns that a join merges: in the written order for USING, and in the
+/// order of the left side for NATURAL.
 pub(super) fn merged(
     operator: &mut JoinOperator,
     left: &[StarColumn],
@@ -99,7 +100,7 @@ pub(super) fn merged(
     }
 }
 
-/// Writes the columns of several relations out; `None` where only binding knows them all.
+/// Expands `*` over several relations. Returns `None` if only binding knows all their columns.
 pub(super) fn written_out(span: Span, scope: &Scope<'_>) -> Option<Vec<SelectItem>> {
     if scope.relations.len() < 2 || !scope.is_known() {
         return None;
@@ -107,7 +108,7 @@ pub(super) fn written_out(span: Span, scope: &Scope<'_>) -> Option<Vec<SelectIte
     scope.shown.iter().map(|column| column.item(scope, span)).collect()
 }
 
-/// Writes the columns of one relation out; `None` where only binding knows them all.
+/// Expands `relation.*`. Returns `None` if only binding knows all its columns.
 pub(super) fn of_one(relation: &RelationScope, span: Span) -> Option<Vec<SelectItem>> {
     if relation.columns.open {
         return None;

@@ -6,8 +6,8 @@ use sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, TableAlias};
 
 use crate::catalog::system_tables;
 
-/// Gives a table of the system the one name by which it is found, as if it were written in quotes, and the last part
-/// of its name as that of the relation.
+/// Replaces the qualified name of a system table with one quoted identifier. The last part of the
+/// name becomes the default alias.
 pub(super) fn name_relation(name: &mut ObjectName, alias: &mut Option<TableAlias>) {
     let parts: Vec<_> = name.0.iter().filter_map(ObjectNamePart::as_ident).cloned().collect();
     if let Some(found) = joined(&parts) {

@@ -78,7 +78,7 @@ fn has_guards(plan: &LogicalPlan) -> Result<bool> {
     Ok(found)
 }
 
-/// Tells whether something is equal where both sides are null.
+/// Tells whether a plan uses IS NOT DISTINCT FROM.
 pub(super) fn compares_nulls(plan: &LogicalPlan) -> Result<bool> {
     has_expression(
         plan,

@@ -23,7 +23,7 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    /// Returns the one bound, where the other is open.
+    /// Returns the single bound if the other one is open.
     pub(super) fn horizon(&self) -> Option<Horizon> {
         let times = [self.left_time, self.right_time];
         match (self.lower_ms, self.upper_ms) {
@@ -34,7 +34,7 @@ impl Bounds {
     }
 }
 
-/// A column above whose values the watermark stays.
+/// A time attribute of one side of a join.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Time {
     pub(super) side: JoinSide,
@@ -68,8 +68,8 @@ struct Comparison {
     exact: bool,
 }
 
-/// Finds bounds, of which one may be open. `time_of` tells of a column whether it is a time that the
-/// watermark holds for, and where.
+/// Finds the bounds, one of which may be open. `time_of` identifies the columns that are time
+/// attributes.
 pub(super) fn bounds(
     conditions: &[Expr],
     on: &[(Expr, Expr)],

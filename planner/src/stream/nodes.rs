@@ -69,8 +69,8 @@ pub(crate) trait Node: UserDefinedLogicalNodeCore + sealed::Known {
 }
 
 mod sealed {
-    /// A node that [`super::properties`] finds. Only the list there makes one known, and only
-    /// known ones can be put into plans: a node that is left out does not compile.
+    /// A node that [`super::properties`] can dispatch to. Only `known_nodes!` implements this, and
+    /// plans accept only such nodes, so a node that is missing from the list does not compile.
     pub(crate) trait Known {}
 }
 

@@ -108,7 +108,8 @@ impl UserDefinedLogicalNodeCore for SessionTable {
         std::iter::once(self.time.clone()).chain(self.keys.iter().cloned()).collect()
     }
 
-    /// A row that is left out may be the one that keeps a session going, unless it is of another key.
+    /// Only predicates on the keys may be pushed down. Any other could drop a row that extends a
+    /// session.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         let is_key = |name: &String| {
             self.keys.iter().any(|key| matches!(key, Expr::Column(column) if column.name == *name))

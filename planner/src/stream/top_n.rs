@@ -142,8 +142,8 @@ impl UserDefinedLogicalNodeCore for TopN {
         self.keys.iter().cloned().chain(order_by).collect()
     }
 
-    /// Nothing goes below: rows that a filter leaves out are numbered, too. What is about keys alone has
-    /// gone below before.
+    /// No predicate may be pushed down, because the rows that it drops are ranked too. Predicates
+    /// on the keys alone were pushed down earlier.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         self.schema.fields().iter().map(|field| field.name().clone()).collect()
     }

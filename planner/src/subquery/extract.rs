@@ -62,8 +62,8 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Window(_) | LogicalPlan::Join(_));
     let mut inputs: Vec<LogicalPlan> = plan.inputs().into_iter().cloned().collect();
     let (schema, preserver) = (Arc::clone(plan.schema()), NamePreserver::new(&plan));
-    let mut drawn = plan.expressions();
-    drawn.retain(|expr| is_random_sort_key(&plan, expr));
+    let mut random = plan.expressions();
+    random.retain(|expr| is_random_sort_key(&plan, expr));
     let rewritten = plan.map_expressions(|expr| {
         let name = preserver.save(&expr);
         let rewritten = expr.rewrite_up(|mut part| {
@@ -75,7 +75,7 @@ fn with_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
                 changed |= select(expr, &mut inputs)?;
             }
             changed |= moves
-                && (is_subquery(&part) || drawn.contains(&part))
+                && (is_subquery(&part) || random.contains(&part))
                 && select(&mut part, &mut inputs)?;
             Ok(Transformed::new_transformed(part, changed))
         })?;

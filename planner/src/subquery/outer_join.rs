@@ -61,14 +61,14 @@ pub(crate) fn decorrelate_outer_join(join: &Join) -> Result<Option<LogicalPlan>>
     let named = left.iter().chain(&right).map(|it| Expr::from(it.clone()).alias(name_of(it)));
     let pairs = LogicalPlanBuilder::from(extract::extract_subqueries(inner.build()?)?.data)
         .project(named.chain([lit(true).alias(&is_paired)]))?;
-    let partners = LogicalPlanBuilder::from(Arc::clone(&join.right)).join_on(
+    let matches = LogicalPlanBuilder::from(Arc::clone(&join.right)).join_on(
         pairs.build()?,
         JoinType::Left,
         right.iter().map(is_same),
     )?;
     let on = left.iter().map(is_same).chain([ident(&is_paired).is_not_null()]);
     let joined = LogicalPlanBuilder::from(Arc::clone(&join.left)).join_on(
-        partners.build()?,
+        matches.build()?,
         join.join_type,
         on,
     )?;
@@ -83,7 +83,7 @@ fn values(side: &Arc<LogicalPlan>, columns: &[Column]) -> Result<LogicalPlanBuil
         .distinct()
 }
 
-/// Tells whether the rows of a plan depend on neither chance, nor the clock, nor the order of arrival.
+/// Tells whether the rows of a plan are independent of randomness, the clock and arrival order.
 fn is_repeatable(plan: &LogicalPlan) -> Result<bool> {
     let mut varies = false;
     plan.apply_with_subqueries(|node| {

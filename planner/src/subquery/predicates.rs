@@ -269,8 +269,8 @@ fn only_truth(case: &Case) -> Option<&Expr> {
     is_one.then_some(test)
 }
 
-/// Gives the column of a query a qualifier where it has none, as that of a UNION: DataFusion takes it
-/// for a second column beside that of its join.
+/// Qualifies the column of a subquery if it has no qualifier, as after a UNION. DataFusion would
+/// otherwise treat it as a duplicate of the join's column.
 fn with_qualifier(subquery: &Subquery) -> Result<Option<Subquery>> {
     let column = subquery.subquery.head_output_expr()?;
     if !matches!(column, Some(Expr::Column(column)) if column.relation.is_none()) {
@@ -279,8 +279,8 @@ fn with_qualifier(subquery: &Subquery) -> Result<Option<Subquery>> {
     named(subquery, "subquery").map(Some)
 }
 
-/// Gives the column of a query another name than what it is compared with: where one table is on both
-/// sides, DataFusion takes one for the other.
+/// Renames the column of a subquery if its operand reads a column of the same name. With one table
+/// on both sides, DataFusion would confuse them.
 fn apart(subquery: &Subquery, compared: &Expr) -> Result<Subquery> {
     let columns = subquery.subquery.schema().columns();
     if columns.iter().any(|column| compared.column_refs().contains(column)) {

@@ -32,7 +32,7 @@ pub(crate) fn absolute_url(path: &str, base: &str) -> String {
     format!("file:///{}{directory}", parts.join("/"))
 }
 
-/// Tells whether a path means another file from another directory.
+/// Tells whether a path depends on the current directory.
 pub(super) fn is_relative(path: &str) -> bool {
     match scheme(path) {
         Some(("file", rest)) => !rest.starts_with('/'),

@@ -60,7 +60,8 @@ fn of_aggregate(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     Ok(Transformed::no(plan))
 }
 
-/// Returns the rows of such sessions with the time of their firing behind them, and the columns that tell their session.
+/// Appends the firing time to the rows of changelog sessions. Also returns the columns that
+/// identify a session.
 fn with_firing(plan: &LogicalPlan) -> Result<Option<(LogicalPlan, Vec<usize>)>> {
     if let Some(table) = node_of::<SessionTable>(plan) {
         let bounds = WINDOW_COLUMNS[..2].iter().map(|name| ident(*name));

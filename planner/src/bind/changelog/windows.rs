@@ -54,7 +54,7 @@ fn without_watermark(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     })
 }
 
-/// Returns the [`lines`] of a plan, where this is their event time.
+/// Returns the [`lines`] of a plan if `time` is their event time.
 pub(super) fn timed_lines(plan: &LogicalPlan, time: &Expr) -> Result<Option<LogicalPlan>> {
     let (Expr::Column(time), Some(lines)) = (time, lines(plan)?) else { return Ok(None) };
     Ok((time_of(&lines, time)? == Some(TimeColumn::Event)).then_some(lines))

@@ -14,11 +14,11 @@ use crate::bind::window_table::{PROCTIME, ROWTIME};
 use crate::error::{SqlError, SqlErrorCode, fail};
 use crate::parse::interval::length_ms;
 
-/// Puts the window's columns in place of the functions that name them.
+/// Replaces auxiliary functions with the window's columns.
 pub(super) struct WindowColumns<'a> {
     /// The window in GROUP BY.
     window: Option<&'a Function>,
-    /// The kinds of times that are asked for, each with its place.
+    /// The kinds of time (ROWTIME or PROCTIME) that the query asks for, with their positions.
     pub(super) asked: Vec<Ident>,
 }
 

@@ -27,8 +27,8 @@ use crate::stream::{
     node_of, plan_of, time_of, times_of, unaliased,
 };
 
-/// Plans windowing table functions, with `TABLE(…)` around them or not, with `TABLE` and
-/// `DESCRIPTOR` inside or, as RisingWave has it, not.
+/// Plans windowing table functions. `TABLE(…)` around the call is optional, and so are `TABLE` and
+/// `DESCRIPTOR` inside it, as in RisingWave.
 #[derive(Debug)]
 pub(super) struct WindowTablePlanner;
 

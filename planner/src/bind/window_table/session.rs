@@ -47,7 +47,7 @@ impl Call {
     }
 }
 
-/// Cuts sessions by the millisecond in which each row comes, which is the time of a window that short.
+/// Builds processing-time sessions. A window of one millisecond gives each row its arrival time.
 fn sessions_of_arrival(input: LogicalPlan, keys: Vec<Expr>, gap_ms: i64) -> Result<LogicalPlan> {
     let arrival = internal_name("time of arrival", &[input.schema()]);
     let columns: Vec<Expr> = input.schema().iter().map(Expr::from).collect();

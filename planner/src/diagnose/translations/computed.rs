@@ -14,7 +14,7 @@ fn of_types(message: impl Into<String>) -> Diagnosis {
     Diagnosis::new(Type, message.into())
 }
 
-/// With the function's candidates at the end.
+/// Translates an argument mismatch. DataFusion's message ends with the candidate signatures.
 pub(super) fn wrong_arguments(call: &[&str]) -> Option<Diagnosis> {
     let [name, types, rest] = call else { return None };
     let mut described = does_not_take(name, types);

@@ -15,7 +15,7 @@ use crate::error::SqlErrorCode::{self, Ambiguous, Type, Unsupported};
 
 /// A kind of message.
 pub(super) struct Translation {
-    /// DataFusion's words, with holes.
+    /// DataFusion's message, with `{}` for its variable parts.
     pub(super) theirs: &'static str,
     code: SqlErrorCode,
     ours: Rewrite<Diagnosis>,
@@ -49,7 +49,7 @@ const fn made(theirs: &'static str, make: fn(&[&str]) -> Option<Diagnosis>) -> T
 const CAST: &str = "cast one of them to the type of the other";
 const IN_FROM: &str = "compute it in a subquery in FROM";
 
-/// All that is known, what says more before what says less.
+/// All translations. The first match wins, so specific entries come before general ones.
 pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(Type, "nsupported SQL type {}", "there is no type '{0r}'", "", Expression),
     reworded(
@@ -398,7 +398,7 @@ pub(super) fn known(message: &str) -> Option<Diagnosis> {
     })
 }
 
-/// Which entries of the table a test has come by.
+/// Records which entries a test has matched.
 #[cfg(test)]
 pub(super) mod hits {
     use std::cell::RefCell;

@@ -72,7 +72,8 @@ impl Lowering<'_> {
         }
     }
 
-    /// Lowers a plan with one task for each operator, so that no row overtakes the retraction of the one that it replaces.
+    /// Lowers a plan with one task per operator, so that no row overtakes the retraction of the row
+    /// that it replaces.
     fn lower_in_order(&mut self, node: &Derived<'_>) -> Result<Relation> {
         let above = std::mem::replace(&mut self.flow.in_order, true);
         let lowered = self.lower(node);
@@ -280,7 +281,8 @@ impl Lowering<'_> {
     }
 }
 
-/// Makes a count of the sum of a changelog's weights, and returns these: a row that has come and gone is forgotten then.
+/// Turns the sum of a changelog's weights into a weighted count, and returns the weights. A row
+/// whose count drops to zero is then removed from state.
 fn take_weights(calls: &mut [AggregateCall]) -> Option<Arc<dyn PhysicalExpr>> {
     let [call] = calls else { return None };
     let weights = call.args.pop_if(|arg| {

@@ -3,7 +3,7 @@
 use datafusion::common::JoinType;
 use datafusion::logical_expr::{Join, LogicalPlan};
 
-/// Returns a join as whoever wrote the query knows it.
+/// Returns the SQL construct that a join came from.
 pub(in crate::lower) fn join_sql(join: &Join) -> &'static str {
     let of_subquery = is_subquery(&join.right) || is_subquery(&join.left);
     match join.join_type {

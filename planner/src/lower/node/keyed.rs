@@ -10,7 +10,7 @@ use crate::lower::flow::{Distribution, FlowKind, FlowNode, Port, schema_of};
 use crate::lower::relation::{Relation, Slot};
 use crate::stream::{Derived, is_arrival};
 
-/// Rows with columns for what they are divided and ordered by.
+/// An input with columns for its partition keys and sort keys.
 pub(in crate::lower) struct Ordered {
     pub(in crate::lower) input: Relation,
     pub(in crate::lower) keys: Vec<usize>,

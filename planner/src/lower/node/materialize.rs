@@ -17,7 +17,8 @@ use crate::lower::relation::{Relation, field_of};
 use crate::stream::Derived;
 
 impl Lowering<'_> {
-    /// Appends values to rows. Returns also the nodes' column that has the order of arrival.
+    /// Appends materialized values to rows. Also returns the index of the column with the arrival
+    /// order.
     pub(in crate::lower) fn materialize(
         &mut self,
         input: Relation,

@@ -25,7 +25,7 @@ use crate::rewrite::can_fail;
 use crate::visit::Rewrite;
 
 impl Lowering<'_> {
-    /// Lowers a place that reads a table.
+    /// Lowers a scan site.
     pub(in crate::lower) fn site(&mut self, site: &ScanSite) -> Result<Relation> {
         let index = self
             .sites

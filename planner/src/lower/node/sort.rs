@@ -13,7 +13,7 @@ use crate::lower::scan_site::ScanSite;
 use crate::stream::Derived;
 
 impl Lowering<'_> {
-    /// Brings rows together and takes the first ones.
+    /// Gathers all rows in one subtask and applies a limit.
     pub(in crate::lower) fn limit(
         &mut self,
         input: Relation,
@@ -23,7 +23,7 @@ impl Lowering<'_> {
         self.single(input, OperatorSpec::Limit(limit))
     }
 
-    /// Lowers a LIMIT; where it is one of rows in order, no more of them are kept.
+    /// Lowers a LIMIT. A sort below it keeps only the rows that the limit needs.
     pub(in crate::lower) fn first(
         &mut self,
         limit: &Limit,

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Span;
 
 use crate::error::{fail, unsupported};
 
-/// Refuses a plan with subqueries in its expressions, by their names in SQL.
+/// Rejects a plan that still has subqueries in its expressions.
 ///
 /// # Errors
 /// `Unsupported`.

@@ -47,7 +47,7 @@ impl Lowering<'_> {
         )
     }
 
-    /// Makes a column for what rows are divided or ordered by.
+    /// Builds the column for a partition key or sort key.
     pub(in crate::lower) fn ordering_column(
         &self,
         input: &Relation,

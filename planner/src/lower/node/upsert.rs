@@ -15,8 +15,9 @@ use crate::lower::flow::FlowId;
 use crate::lower::relation::Relation;
 
 impl Lowering<'_> {
-    /// Passes on, of the rows of a key that are there, the one that came last: the one before returns when it goes.
-    /// Changes of one key may have come different ways, even where the query has one row of it.
+    /// Emits the most recent live row of each key. If that row is retracted, the previous one
+    /// returns. Changes of one key can arrive over different paths, even if the query has one row
+    /// per key.
     pub(in crate::lower) fn latest_of_keys(
         &mut self,
         nodes: Vec<FlowId>,
@@ -43,7 +44,7 @@ impl Lowering<'_> {
         self.laid_out(&latest, schema)
     }
 
-    /// Leaves out the lines that say what an update replaces.
+    /// Drops the `-U` lines, which an upsert table does not need.
     pub(in crate::lower) fn without_replaced(&mut self, lines: FlowId) -> Result<FlowId> {
         let schema = Arc::clone(self.flow.schema(lines));
         let kind = Arc::new(Column::new(schema.field(0).name(), 0));

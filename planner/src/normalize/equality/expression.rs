@@ -79,8 +79,8 @@ impl Equality {
         }
     }
 
-    /// Makes all NaN one in the columns by which a subquery is correlated, below its filter: above an aggregation
-    /// DataFusion makes a key of nothing but a plain column.
+    /// Canonicalizes NaNs in the correlation keys of a subquery, in a projection below its filter.
+    /// Above an aggregation, DataFusion makes join keys only of plain columns.
     pub(super) fn of_filter(&self, mut filter: Filter) -> Result<Transformed<LogicalPlan>> {
         let schema = Arc::clone(filter.input.schema());
         let mut keys = HashSet::new();

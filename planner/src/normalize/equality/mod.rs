@@ -125,8 +125,8 @@ impl Equality {
         }
     }
 
-    /// Makes all NaN one among values that go by their size, and the zeros within rows and arrays, behind which more
-    /// may decide.
+    /// Canonicalizes NaNs in values that are ordered. Zeros are canonicalized only inside ROWs and
+    /// arrays, where later elements may decide the order.
     fn as_picked(&self, value: &mut Expr, schema: &DFSchema) -> Result<bool> {
         let equivalence = equivalence(value, schema)?;
         if equivalence == Some(Equivalence::NestedFloats) {

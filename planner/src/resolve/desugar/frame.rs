@@ -15,10 +15,10 @@ use crate::parse::interval;
 /// A power of ten beyond what any type has.
 const EXPONENT_MAX: i64 = 400;
 
-/// Checks the frame of a call, and writes its bounds as binding takes them.
+/// Validates the frame of a call, and normalizes its offsets.
 ///
 /// # Errors
-/// `Type` and `Unsupported`, at the bound that cannot be one.
+/// `Type` or `Unsupported`, at the invalid bound.
 pub(in crate::resolve) fn of_call(function: &mut Function) -> Result<(), SqlError> {
     let span = function.name.span();
     match &mut function.over {

@@ -39,7 +39,8 @@ pub(crate) const REWRITTEN_FUNCTIONS: &[(&str, usize)] = &[
 pub(crate) const RENAMED_FUNCTIONS: &[(&str, &str)] =
     &[("LISTAGG", "string_agg"), ("SIGN", "signum"), ("TRUNCATE", "trunc")];
 
-/// Gives a function its other name. LISTAGG puts commas where it is not told what to put.
+/// Renames a function from Flink's name to DataFusion's. The separator of LISTAGG defaults to a
+/// comma.
 pub(in crate::resolve) fn rename(function: &mut Function) {
     let Some((name, span)) = upper_name(function) else { return };
     let renamed = RENAMED_FUNCTIONS.iter().find(|(known, _)| *known == name);

@@ -6,10 +6,10 @@ use sqlparser::ast::{Expr, Spanned, Value};
 use crate::error::{SqlError, SqlErrorCode};
 use crate::parse::call;
 
-/// Takes ESCAPE out of a LIKE: its pattern becomes one that is escaped with backslashes.
+/// Removes ESCAPE from a LIKE, and converts its pattern to use backslashes.
 ///
 /// # Errors
-/// `Type` where ESCAPE does not give one character, or a written pattern ends with it.
+/// `Type` if ESCAPE is not one character, or a literal pattern ends with it.
 pub(in crate::resolve) fn rewrite_escape(expr: &mut Expr) -> Result<(), SqlError> {
     let (Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. }) = expr
     else {

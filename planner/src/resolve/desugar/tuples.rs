@@ -56,7 +56,7 @@ fn values_of(expr: &Expr) -> Option<Vec<Expr>> {
     }
 }
 
-/// Compares rows that are written out value by value, so that a null makes unknown what depends on it.
+/// Compares tuples value by value, so that the result is unknown only if it depends on a NULL.
 pub(in crate::resolve) fn rewrite_comparison(expr: &Expr) -> Option<Expr> {
     match expr {
         Expr::BinaryOp { left, op, right } => compared(left, op, right),
@@ -102,7 +102,7 @@ fn connected(op: &BinaryOperator, mut all: Vec<Expr>) -> Option<Expr> {
     Some(binary(connected(op, all)?, op.clone(), connected(op, right)?))
 }
 
-/// Makes one argument of those of a COUNT(DISTINCT …), which is null where any of them is.
+/// Combines the arguments of `COUNT(DISTINCT …)` into one, which is NULL if any of them is.
 pub(in crate::resolve) fn count_as_one(call: &mut Function) {
     if let FunctionArguments::List(arguments) = &call.args
         && arguments.duplicate_treatment == Some(DuplicateTreatment::Distinct)

@@ -14,7 +14,8 @@ use crate::resolve::scope::Scope;
 use crate::resolve::star::{self, StarColumn};
 
 impl Resolver<'_> {
-    /// Returns the columns that `*` gives of a join whose constraint is resolved, and spells that out if need be.
+    /// Returns the columns that `*` expands to for a join, and rewrites its constraint to ON if
+    /// necessary.
     pub(in crate::resolve) fn joined(
         &mut self,
         join: &mut Join,
@@ -49,7 +50,8 @@ impl Resolver<'_> {
     }
 }
 
-/// Returns that the keys are equal; `None` unless each side has one column for each, which can be named.
+/// Builds the equality of the keys. Returns `None` unless each side has exactly one column for each
+/// key, and it can be qualified.
 fn condition(
     names: &[String],
     sides: [Vec<StarColumn>; 2],
@@ -69,7 +71,7 @@ fn condition(
     })
 }
 
-/// Refuses such a join where its columns cannot be written out.
+/// Returns the error for a USING or NATURAL join whose columns cannot be qualified.
 pub(in crate::resolve) fn unsupported_using(span: Span) -> SqlError {
     let message = "a RIGHT or FULL JOIN with USING or NATURAL requires named tables that \
         have each key column exactly once";

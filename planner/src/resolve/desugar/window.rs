@@ -13,10 +13,10 @@ use sqlparser::ast::{
 use crate::error::{SqlError, SqlErrorCode};
 use crate::visit::visit_mut;
 
-/// Writes what such windows take over into them.
+/// Copies the inherited parts into each window that extends a named one.
 ///
 /// # Errors
-/// All windows that are not there, and parts that two windows have.
+/// All unknown window names, and all parts that both a window and its base define.
 pub(in crate::resolve) fn expand(
     select: &mut Select,
     order_by: Option<&mut OrderBy>,

@@ -13,7 +13,7 @@ pub(crate) fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
     expr.exists(|part| Ok(node_can_fail(part, schema))).unwrap_or(true)
 }
 
-/// Tells whether a node of an expression can fail, its parts aside.
+/// Tells whether one node of an expression can fail, ignoring its children.
 pub(in crate::rewrite) fn node_can_fail(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::ScalarFunction(call) => call_can_fail(call, schema),

@@ -19,7 +19,7 @@ use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 
 use crate::stream::{SessionTable, Watermark, WindowTable, node_of};
 
-/// Eliminates what has no rows.
+/// DataFusion's `PropagateEmptyRelation`, with these corrections.
 #[derive(Debug, Default)]
 pub(in crate::rewrite) struct EliminateEmpty(PropagateEmptyRelation);
 

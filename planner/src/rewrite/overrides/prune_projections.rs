@@ -17,8 +17,8 @@ use crate::visit::Rewrite;
 
 /// The most definitions that one column may expand to.
 const DEFINITIONS_MAX: usize = 120;
-/// The most CASEs on one path whose result is not directly another CASE. DataFusion derives the type
-/// of such a result twice.
+/// The most CASEs on one path whose result is not directly another CASE. DataFusion derives the
+/// type of such a result twice.
 const DOUBLINGS_MAX: usize = 10;
 /// The most nested protobuf messages that workers decode.
 const HEIGHT_MAX: usize = 95;

@@ -22,7 +22,7 @@ use crate::inspect::Lineage;
 use crate::normalize::nondeterministic::nondeterministic_calls;
 use crate::rewrite::Inlined;
 
-/// Pushes filters down as DataFusion does, where that is right.
+/// DataFusion's `PushDownFilter`, restricted to the cases in which it is correct.
 #[derive(Debug, Default)]
 pub(in crate::rewrite) struct PushDownFilters(PushDownFilter);
 
@@ -45,9 +45,9 @@ impl OptimizerRule for PushDownFilters {
             return Ok(Transformed::no(plan));
         }
         let (plan, costly) = without_costly_conditions(plan);
-        let (plan, mut drawn) = Nondeterministic::taken_off(plan);
-        drawn.above.extend(costly);
-        self.0.rewrite(plan, config)?.map_data(|plan| drawn.put_back(plan))
+        let (plan, mut random) = Nondeterministic::taken_off(plan);
+        random.above.extend(costly);
+        self.0.rewrite(plan, config)?.map_data(|plan| random.put_back(plan))
     }
 }
 
@@ -92,8 +92,8 @@ fn merged(plan: LogicalPlan) -> LogicalPlan {
 
 /// Turns `5 < x`, as it comes out of joins and projections, into `x > 5`.
 ///
-/// The rule drops comparisons that follow from others, and is right only about this form: it takes `x = 5 AND 5 = x`
-/// for a contradiction, and keeps the first of `x >= 5 AND 5 < x`.
+/// The rule drops comparisons that others imply, and does so correctly only in this form. It treats
+/// `x = 5 AND 5 = x` as a contradiction, and keeps the first of `x >= 5 AND 5 < x`.
 fn literals_last(predicate: Expr) -> Expr {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = predicate else { return predicate };
     match (&*left, op.swap(), &*right) {
@@ -135,8 +135,8 @@ impl Nondeterministic {
             LogicalPlan::Filter(mut filter) => {
                 let mut on = Vec::new();
                 if matches!(*filter.input, LogicalPlan::Join(_)) {
-                    let (join, drawn) = Self::taken_off(Arc::unwrap_or_clone(filter.input));
-                    (filter.input, on) = (Arc::new(join), drawn.on);
+                    let (join, random) = Self::taken_off(Arc::unwrap_or_clone(filter.input));
+                    (filter.input, on) = (Arc::new(join), random.on);
                 }
                 if !has_nondeterministic(&filter.predicate) {
                     return (LogicalPlan::Filter(filter), Self { above: Vec::new(), on });

@@ -84,7 +84,8 @@ impl Simplify {
     }
 }
 
-/// Refuses a call of RANDOM or UUID that has been copied, where it could not be made a column before.
+/// Rejects a call of RANDOM or UUID that simplification duplicated, in a position where it could
+/// not become a column.
 fn draws_once(expr: &Expr) -> Result<TreeNodeRecursion> {
     let calls = nondeterministic_calls(expr);
     if calls.iter().enumerate().any(|(place, call)| calls[..place].contains(call)) {
