@@ -75,8 +75,8 @@ pub enum Error {
     /// The job reached its memory budget on a worker and fails. A larger budget, a shorter state
     /// TTL or more workers help.
     #[error(
-        "{operator} holds {held_bytes} bytes of state, over the worker's budget of {budget_bytes} bytes \
-         for this job; raise it with SET 'state.memory-budget'"
+        "{operator} holds {held_bytes} bytes of state, over the worker's budget of \
+         {budget_bytes} bytes for this job; raise it with SET 'state.memory-budget'"
     )]
     Memory {
         /// The largest consumer in the job.
@@ -90,8 +90,8 @@ pub enum Error {
     /// A larger limit, fewer jobs or more workers help.
     #[error(
         "{operator} holds {held_bytes} bytes of state, over the process's memory limit of \
-         {limit_bytes} bytes, of which other jobs and queries hold {other_jobs_bytes}; raise it with \
-         --memory-limit or RAINSTORM_MEMORY_LIMIT, or add workers"
+         {limit_bytes} bytes, of which other jobs and queries hold {other_jobs_bytes}; raise it \
+         with --memory-limit or RAINSTORM_MEMORY_LIMIT, or add workers"
     )]
     ProcessMemory {
         /// The largest consumer in this job.

@@ -1,31 +1,54 @@
-//! Rainstorm's dataflow engine: what happens to rows on one machine.
+//! Rainstorm's dataflow engine: runs the tasks of a streaming job in one process.
 //!
-//! A [`graph::JobGraph`] is a DAG of stages; a stage is a source or an exchange input, a chain of
-//! operators, and a sink or exchange outputs. Each stage runs as a number of subtasks
-//! ([`task`]), every one a cooperative state machine that takes Arrow batches from its inputs,
-//! pushes them through its chain and hands on what comes out, together with watermarks and
-//! checkpoint barriers, in band.
+//! A [`graph::JobGraph`] is a DAG of stages. A stage reads a source or an exchange, runs a chain of
+//! operators, and writes to a sink or an exchange. Each stage runs as one or more subtasks, which
+//! pass Arrow batches, watermarks and checkpoint barriers to each other in order. The engine knows
+//! neither SQL text nor the network: the planner builds graphs, and the cluster places subtasks.
 //!
-//! The engine knows no SQL text, no network and no cluster: the planner builds graphs, the
-//! cluster places their subtasks and carries batches between processes.
+//! The modules, in the order in which data flows through them:
 //!
-//! In the order in which data flows through them:
+//! - [`graph`]: the job graph and the spec of each operator
+//! - [`storage`], [`format`](mod@format), [`connector`]: object stores, encodings, sources, sinks
+//! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
+//! - [`task`]: the runtime of a subtask: splits, exchange, barrier alignment
+//! - [`operator`], [`function`]: the operators, and the SQL functions that they evaluate
+//! - [`state`], [`memory`], [`migration`]: operator state, its budget, and older checkpoints
+//! - [`batch_query`]: queries over bounded tables, run by DataFusion's batch engine
+//! - [`wording`], [`escape`]: types, expressions, errors and values as users see them
 //!
-//! - [`graph`]: what is to be run
-//! - [`connector`] and [`format`](mod@format): how rows come in and go out
-//! - [`batch`], [`hash`], [`time`]: what moves between operators
-//! - [`views`]: keeps string views from holding on to more than they show
-//! - [`operator`]: what is done to rows, one operator per file
-//! - [`state`]: what operators keep, and how it is written into checkpoints
-//! - [`migration`]: how checkpoints of earlier releases are read
-//! - [`memory`]: the budget of what operators and tasks hold
-//! - [`task`]: how a subtask runs: channels, alignment of barriers, flushing
-//! - [`row_kinds`]: changes as people see them
-//! - [`batch_query`]: queries over bounded tables, by DataFusion's batch engine
-//! - [`storage`]: where files are, by URL scheme
-//! - [`function`]: scalar functions of Flink's that DataFusion lacks
-//! - [`wording`]: how types, expressions and failures are told
-//! - [`escape`]: makes untrusted text safe to show on a terminal
+//! # Example
+//!
+//! Build one operator and push a batch through it. [`task::run_local`] runs a whole graph.
+//!
+//! ```
+//! use std::sync::Arc;
+//!
+//! use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+//! use rainstorm_engine::OperatorId;
+//! use rainstorm_engine::batch::Batch;
+//! use rainstorm_engine::graph::{LimitSpec, OperatorNode, OperatorSpec};
+//! use rainstorm_engine::operator::{OperatorContext, Output, build};
+//!
+//! let numbers: ArrayRef = Arc::new(Int64Array::from(vec![1, 2, 3]));
+//! let rows = RecordBatch::try_from_iter([("n", numbers)])?;
+//! let node = OperatorNode {
+//!     id: OperatorId(1),
+//!     spec: OperatorSpec::Limit(LimitSpec { offset: 0, count: 2 }),
+//!     inputs: vec![rows.schema()],
+//!     output: rows.schema(),
+//! };
+//! let context = OperatorContext {
+//!     subtask: 0,
+//!     parallelism: 1,
+//!     key_groups: 0..1,
+//!     key_group_count: 1,
+//!     state_ttl: None,
+//! };
+//! let (mut limit, mut out) = (build(&node, &context)?, Output::default());
+//! limit.process(0, Batch::insert(rows), 0, &mut out)?;
+//! assert_eq!(out.drain().map(|batch| batch.num_rows()).sum::<usize>(), 2);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 pub mod batch;
 pub mod batch_query;

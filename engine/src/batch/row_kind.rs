@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_is_taken_back_is_updated_by_the_next_of_its_key() {
+    fn a_row_that_is_retracted_is_updated_by_the_next_of_its_key() {
         let keys = [Some(1), Some(1), Some(1), Some(2), None, None, Some(2)];
         let weights = [1, -1, 1, -1, -1, 1, -1];
         check(&keys, &weights, Some(&[0]), "+I -U +U -D -U +U -D");

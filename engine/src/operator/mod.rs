@@ -83,7 +83,13 @@ pub const AT_ONCE: TimestampMs = TimestampMs::MIN;
 /// }
 ///
 /// impl Operator for CountRows {
-///     fn process(&mut self, _: usize, batch: Batch, _: TimestampMs, out: &mut Output) -> Result<()> {
+///     fn process(
+///         &mut self,
+///         _port: usize,
+///         batch: Batch,
+///         _now: TimestampMs,
+///         out: &mut Output,
+///     ) -> Result<()> {
 ///         self.seen += batch.num_rows() as i64;
 ///         out.push(batch)
 ///     }

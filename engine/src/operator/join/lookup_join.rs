@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_without_a_partner_stay_in_a_left_join() {
+    fn rows_without_a_match_stay_in_a_left_join() {
         let mut test = join(JoinType::Left, true);
         test.rows_at(1, "+ 1 10\n + 2 20");
         test.operator().end(1, &mut Output::default()).unwrap();

@@ -100,8 +100,8 @@ impl Firing {
         Ok(true)
     }
 
-    /// Like [`emit_next`](Self::emit_next), but counts matches instead of forming pairs. Emits one left
-    /// batch per call.
+    /// Like [`emit_next`](Self::emit_next), but counts matches instead of forming pairs. Emits one
+    /// left batch per call.
     fn emit_next_by_counting(
         &mut self,
         shape: &JoinShape,
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn null_keys_have_no_partner() {
+    fn null_keys_have_no_match() {
         let mut test = join(spec(JoinType::Full, vec![(0, 0)]));
         test.rows_at(0, "+ ~ 5 0 10");
         test.rows_at(1, "+ ~ 8 0 10");

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_count_goes_on_after_a_restore() {
+    fn the_count_continues_after_a_restore() {
         let mut test = limit(1, 3);
         test.rows("+ 1\n + 2\n + 3");
         test.expect("+ 2\n + 3");
@@ -129,12 +129,12 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_are_taken_back_are_refused() {
+    fn rows_that_are_retracted_are_refused() {
         let mut test = limit(0, 9);
         let batch =
             crate::operator::testing::batch(&crate::operator::testing::schema("a:int"), "- 1");
         let mut out = Output::default();
-        let refused = test.operator().process(0, batch, 0, &mut out).expect_err("a row taken back");
+        let refused = test.operator().process(0, batch, 0, &mut out).expect_err("a retraction");
         assert!(refused.to_string().contains("does not accept retractions"), "{refused}");
     }
 }

@@ -213,12 +213,12 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_are_taken_back_are_refused() {
+    fn rows_that_are_retracted_are_refused() {
         let mut test = sort(9);
         let schema = crate::operator::testing::schema("a:int b:text");
         let batch = crate::operator::testing::batch(&schema, "- 1 x");
         let mut out = Output::default();
-        let refused = test.operator().process(0, batch, 0, &mut out).expect_err("a row taken back");
+        let refused = test.operator().process(0, batch, 0, &mut out).expect_err("a retraction");
         assert!(refused.to_string().contains("does not accept retractions"), "{refused}");
     }
 }

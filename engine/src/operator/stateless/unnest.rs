@@ -100,7 +100,7 @@ mod tests {
     use crate::operator::testing::schema;
 
     #[test]
-    fn a_long_array_is_taken_back_in_several_batches() {
+    fn a_long_array_is_retracted_in_several_batches() {
         let long = (0..=TARGET_BATCH_ROWS as i64).map(Some).collect();
         let arrays = [Some(vec![Some(-1)]), None, Some(Vec::new()), Some(long)];
         let arrays = ListArray::from_iter_primitive::<Int64Type, _, _>(arrays);

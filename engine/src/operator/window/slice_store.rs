@@ -95,8 +95,8 @@ fn merge_into<P: Borrow<RecordBatch>>(
 /// Reading DataFusion's accumulators consumes them, so a slice is first *sealed* into an immutable
 /// *part* of keys and partial states, unless it is read for the last time.
 ///
-/// State: the keyed table `slices`, version 2, written through [`AppendLists`]. Columns: the start and
-/// end of the slice, the keys, then the partial state of each aggregate.
+/// State: the keyed table `slices`, version 2, written through [`AppendLists`]. Columns: the start
+/// and end of the slice, the keys, then the partial state of each aggregate.
 pub(crate) struct Slices {
     grouping: Grouping,
     by_span: BTreeMap<Span, SliceGroups>,

@@ -41,7 +41,8 @@ impl RowBytes {
         });
     }
 
-    /// Returns whether most bytes are garbage. They stay readable until [`compacted`](Self::compacted).
+    /// Returns whether most bytes are garbage. They stay readable until
+    /// [`compacted`](Self::compacted).
     pub(crate) fn has_gaps(&self) -> bool {
         self.gaps_bytes > GAPS_BYTES_MIN && self.gaps_bytes > self.arena.len_bytes() / 2
     }
@@ -288,7 +289,7 @@ mod tests {
 
     use super::*;
 
-    /// Held against a sorted map, with more rows than one run has.
+    /// Compared with a sorted map, with more rows than one run has.
     #[test]
     fn rows_stay_in_order_whatever_comes_and_goes() {
         let (mut bytes, mut rows) = (RowBytes::default(), RankedRows::default());

@@ -76,8 +76,8 @@ impl AppendLists {
         writer.tombstones(self.name, self.version, &deleted)
     }
 
-    /// Writes the [unsaved](ListProgress::take_unsaved) rows of a list. Without key groups, every subtask
-    /// receives them on restore.
+    /// Writes the [unsaved](ListProgress::take_unsaved) rows of a list. Without key groups, every
+    /// subtask receives them on restore.
     pub(crate) fn write(
         &self,
         saved: ListProgress,

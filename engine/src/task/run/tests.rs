@@ -30,7 +30,7 @@ fn schema() -> SchemaRef {
     Arc::new(Schema::new(vec![Field::new("ts", time, true)]))
 }
 
-/// A table of three rows, 100 ms apart, that stays open for ever.
+/// A table of three rows, 100 ms apart, that stays open forever.
 fn source() -> SourceSpec {
     let options = [("rows", THREE_ROWS), ("bounded", "false"), ("batch-interval-ms", "100")];
     let own = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
@@ -121,7 +121,7 @@ impl Case {
         Self { clock, receiver, _commands: commands }
     }
 
-    /// Lets the task run while the clock goes on, and takes nothing from it.
+    /// Lets the task run while the clock advances, without receiving from it.
     async fn block_until(&self, time: TimestampMs) {
         for now in (0..=time).step_by(50) {
             self.clock.advance_to(now);

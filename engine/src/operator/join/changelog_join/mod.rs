@@ -37,7 +37,8 @@ use crate::{Error, Result};
 ///
 /// State: the keyed deltas `left` and `right`, version 1. Columns: those of the input, the
 /// multiplicity if the side has retractions, and the match count if it is tracked. Also the
-/// [`Backlog`] and, with a horizon, [`KeyGroupWatermarks`](crate::state::table::watermarks::KeyGroupWatermarks).
+/// [`Backlog`] and, with a horizon,
+/// [`KeyGroupWatermarks`](crate::state::table::watermarks::KeyGroupWatermarks).
 pub(crate) struct ChangelogJoin {
     shape: JoinShape,
     keys: [Vec<usize>; 2],

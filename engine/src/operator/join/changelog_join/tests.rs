@@ -52,13 +52,13 @@ fn rows_meet_whenever_they_come() {
 }
 
 #[test]
-fn a_row_without_partner_is_taken_back_when_one_comes() {
+fn a_row_without_match_is_retracted_when_one_comes() {
     let mut test = small(JoinType::Full, [APPEND, RETRACT]);
     test.rows_at(0, "+ 1 10\n + ~ 20");
     test.expect("+ 1 10 ~ ~\n + ~ 20 ~ ~");
     test.rows_at(1, "+ 1 5\n + 2 6");
     assert_eq!(test.lines(), ["- 1 10 ~ ~", "+ 1 10 1 5", "+ ~ ~ 2 6"]);
-    // The partner is replaced at once: the row is not alone in between.
+    // The match is replaced within one batch, so the row is never unmatched.
     test.rows_at(1, "- 1 5\n + 1 7");
     assert_eq!(test.lines(), ["- 1 10 1 5", "+ 1 10 1 7"]);
     test.rows_at(1, "- 1 7");
@@ -66,14 +66,14 @@ fn a_row_without_partner_is_taken_back_when_one_comes() {
 }
 
 #[test]
-fn a_row_with_a_null_key_is_not_taken_back_before_it_has_come_out() {
+fn a_row_with_a_null_key_is_not_retracted_before_it_has_come_out() {
     let mut test = small(JoinType::Left, [RETRACT; 2]);
     test.rows_at(0, "+ ~ 1\n + 5 2\n - ~ 1\n - ~ 3");
     assert_eq!(test.lines(), ["- ~ 3 ~ ~", "+ 5 2 ~ ~", "+ ~ 1 ~ ~", "- ~ 1 ~ ~"]);
 }
 
 #[test]
-fn a_row_that_is_taken_back_before_it_comes_is_never_seen() {
+fn a_row_that_is_retracted_before_it_comes_is_never_seen() {
     for join_type in [JoinType::Inner, JoinType::Left, JoinType::Right] {
         let mut test = small(join_type, [RETRACT; 2]);
         test.rows_at(0, "- 1 10");
@@ -89,7 +89,7 @@ fn a_row_that_is_taken_back_before_it_comes_is_never_seen() {
 }
 
 #[test]
-fn a_snapshot_has_the_rows_that_came_or_found_a_partner() {
+fn a_snapshot_has_the_rows_that_came_or_found_a_match() {
     for changes in [APPEND, RETRACT] {
         let mut test = small(JoinType::Left, [changes; 2]);
         test.rows_at(0, "+ 1 10\n + 2 20\n + 3 30");
@@ -135,7 +135,7 @@ fn equal_rows_count_as_often_as_they_are_there() {
 }
 
 #[test]
-fn who_has_a_partner_comes_out_once() {
+fn who_has_a_match_comes_out_once() {
     let mut test = small(JoinType::LeftSemi, [APPEND; 2]);
     test.rows_at(0, "+ 1 10");
     test.rows_at(1, "+ 1 5\n + 1 6");
@@ -189,7 +189,7 @@ fn what_nobody_will_ask_for_is_not_kept() {
 }
 
 #[test]
-fn one_row_with_many_partners_comes_out_in_batches_of_bounded_size() {
+fn one_row_with_many_matches_comes_out_in_batches_of_bounded_size() {
     let mut test = small(JoinType::Inner, [APPEND; 2]);
     let rows = (0..30_000).map(|n| format!("+ 1 {n}")).collect::<Vec<_>>();
     test.rows_at(0, &rows.join("\n"));

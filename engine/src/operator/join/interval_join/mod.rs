@@ -38,7 +38,8 @@ const SLICE_MS_MIN: i64 = 1000;
 /// probes the slices that its interval overlaps, and a slice is dropped whole once the watermark
 /// rules out further matches. Rows at or below the watermark are late: dropped and counted.
 ///
-/// State: the keyed tables `left` and `right` (see [`SideWriter`]), the [`Backlog`] and [`KeyGroupWatermarks`].
+/// State: the keyed tables `left` and `right` (see [`SideWriter`]), the [`Backlog`] and
+/// [`KeyGroupWatermarks`].
 #[derive(Debug)]
 pub(crate) struct IntervalJoin {
     shape: JoinShape,

@@ -39,7 +39,7 @@ fn rows_join_within_the_interval_bounds_included() {
 }
 
 #[test]
-fn rows_without_a_partner_come_out_when_none_can_come_any_more() {
+fn rows_without_a_match_come_out_when_none_can_come_any_more() {
     let mut test = join(spec(JoinType::Full));
     test.rows_at(0, "+ 1 1 5000 0\n + ~ 2 5000 0");
     test.expect("+ ~ 2 5000 0 ~ ~ ~ ~");
@@ -118,7 +118,7 @@ fn subtasks_that_were_not_equally_far_stay_so_when_one_goes_on_for_them() {
         running.expect(if subtask == 1 { &alone } else { "" });
     }
     let mut merged = test.restored(&state, 0, 1);
-    // The fast subtask has said that this row has no partner, so none may come any more.
+    // The fast subtask has emitted this row as unmatched, so a match is late now.
     merged.rows_at(1, &format!("+ {slow} 2 100 0\n + {fast} 2 100 0"));
     merged.rows_at(0, &format!("+ {slow} 3 101 0\n + {fast} 3 101 0"));
     merged.expect(&format!("+ {slow} 1 100 0 {slow} 2 100 0\n + {slow} 3 101 0 {slow} 2 100 0"));
@@ -132,7 +132,7 @@ fn the_watermark_waits_for_the_oldest_time_that_may_still_come_out() {
     let mut test = join(spec(JoinType::Inner));
     assert_eq!(test.watermark(1000), 980);
     let mut test = join(spec(JoinType::Left));
-    // As long as a row waits for its partners, and a slice more.
+    // As long as a row waits for its matches, plus one slice.
     assert_eq!(test.watermark(5000), 5000 - 20 - 1000);
     assert_eq!(test.watermark(i64::MAX), i64::MAX);
 }
@@ -176,7 +176,7 @@ fn times_of_different_units_are_compared_exactly() {
 use arrow::array::Array;
 
 #[test]
-fn nobody_has_a_partner_in_an_empty_interval() {
+fn nobody_has_a_match_in_an_empty_interval() {
     let mut test = join(IntervalJoinSpec { lower_ms: 5, upper_ms: 4, ..spec(JoinType::Full) });
     test.rows_at(0, "+ 1 1 100 0");
     test.rows_at(1, "+ 1 2 95 0\n + 1 3 96 0");
@@ -268,7 +268,7 @@ proptest! {
 }
 
 #[test]
-fn rows_of_many_partners_are_put_off_and_the_watermark_waits_for_them() {
+fn rows_of_many_matches_are_put_off_and_the_watermark_waits_for_them() {
     let count = |test: &mut Harness| test.batches().iter().map(Batch::num_rows).sum::<usize>();
     let mut test = join(spec(JoinType::Full));
     test.rows_at(0, &"+ 1 1 100 0\n".repeat(1024));
@@ -286,7 +286,7 @@ fn rows_of_many_partners_are_put_off_and_the_watermark_waits_for_them() {
 }
 
 #[test]
-fn small_batches_are_put_off_once_they_have_had_many_partners_together() {
+fn small_batches_are_put_off_once_they_have_had_many_matches_together() {
     let mut test = join(spec(JoinType::Inner));
     test.rows_at(0, &"+ 1 1 100 0\n".repeat(1024));
     for _ in 0..9 {

@@ -20,8 +20,8 @@ pub(crate) const SIDES: [&str; 2] = ["left", "right"];
 
 /// Writes the tables of one side, each of which a watermark will drop whole.
 ///
-/// State: the keyed table `left` or `right`, version 1, written through [`AppendLists`]. Columns: those
-/// of the input, then whether the row has matched.
+/// State: the keyed table `left` or `right`, version 1, written through [`AppendLists`]. Columns:
+/// those of the input, then whether the row has matched.
 #[derive(Debug)]
 pub(crate) struct SideWriter {
     lists: AppendLists,

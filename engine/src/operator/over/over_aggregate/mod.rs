@@ -29,9 +29,9 @@ use crate::{Error, Result};
 
 /// Stores the rows of each key in order, and appends the results of DataFusion's window functions.
 ///
-/// A row can change the results of other rows of its key. A flush computes the [`affected_rows()`] before
-/// and after the changes, and emits those whose results differ. With [`Emit::Final`], results are
-/// computed once, at the end of input.
+/// A row can change the results of other rows of its key. A flush computes the [`affected_rows()`]
+/// before and after the changes, and emits those whose results differ. With [`Emit::Final`],
+/// results are computed once, at the end of input.
 ///
 /// State: the input rows, in [`OrderedGroups`]. Results are not stored.
 pub(crate) struct OverAggregate {

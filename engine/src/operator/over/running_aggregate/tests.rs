@@ -40,7 +40,7 @@ fn a_row_waits_for_its_peers_and_is_late_after_them() {
     assert_eq!(test.operator().counts().late_rows, 1);
 }
 
-/// Computes each row's frame anew.
+/// Computes each row's frame from scratch.
 fn expected(rows: &[(i64, i64, i64)], frame: RunningFrame) -> String {
     let mut rows = rows.to_vec();
     rows.sort_unstable();

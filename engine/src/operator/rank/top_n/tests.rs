@@ -143,7 +143,7 @@ fn cell<T: ToString>(value: Option<T>) -> String {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Held against DataFusion's batch engine, whatever the order, the flushes and the restores.
+    /// Compared with DataFusion's batch engine, for any order, flushes and restores.
     #[test]
     fn the_answer_is_that_of_a_batch_window(
         rows in proptest::collection::vec(
@@ -165,7 +165,7 @@ proptest! {
         if retracts {
             lines.extend(rows.iter().filter(|row| row.3).map(|row| line('-', row)));
             stays = rows.iter().filter(|row| !row.3).map(|row| line('+', row)).collect();
-            // Rows may also be taken back before they have come.
+            // A retraction may also arrive before its insertion.
             let middle = lines.len() / 2;
             lines.rotate_left(middle);
         }

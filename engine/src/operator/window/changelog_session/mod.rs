@@ -40,7 +40,8 @@ use crate::{Error, Result};
 /// The `+U` may go to another key or be filtered out, so the placeholder is dropped once the
 /// watermark is one gap past all rows seen before it.
 ///
-/// State: the rows and placeholders in [`OrderedGroups`], the [`SessionKeys`] and [`KeyGroupWatermarks`].
+/// State: the rows and placeholders in [`OrderedGroups`], the [`SessionKeys`] and
+/// [`KeyGroupWatermarks`].
 pub(crate) struct ChangelogSession {
     spec: ChangelogSessionSpec,
     output: SchemaRef,

@@ -34,8 +34,8 @@ pub(super) const NONE: u32 = u32::MAX;
 /// closes when the watermark reaches its end, not a millisecond earlier like other windows, because
 /// a row at exactly its end still belongs to it.
 ///
-/// State: the rows in [`RowBuffer`], the [`SessionKeys`] and [`KeyGroupWatermarks`]. Open sessions are rebuilt
-/// from the rows on restore.
+/// State: the rows in [`RowBuffer`], the [`SessionKeys`] and [`KeyGroupWatermarks`]. Open sessions
+/// are rebuilt from the rows on restore.
 pub(crate) struct SessionAssign {
     spec: SessionAssignSpec,
     output: SchemaRef,

@@ -93,7 +93,7 @@ fn rows_behind_the_watermark_do_not_reach_back_into_a_session_that_is_forgotten(
 }
 
 #[test]
-fn open_sessions_go_on_after_a_restore_at_another_parallelism() {
+fn open_sessions_continue_after_a_restore_at_another_parallelism() {
     let mut test = sessions(vec![0]);
     let keys = [own_key(0, 2), own_key(1, 2)];
     for key in keys {

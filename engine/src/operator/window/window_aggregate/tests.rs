@@ -463,7 +463,7 @@ fn a_checkpoint_leaves_rows_in_their_order() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Held against DataFusion's batch engine, whatever the batches, barriers and windows.
+    /// Compared with DataFusion's batch engine, for any batches, barriers and windows.
     #[test]
     fn windows_equal_batch_aggregation(
         rows in proptest::collection::vec((0_u8..4, proptest::option::of(-5_i64..5), 0_i64..60), 1..80),

@@ -200,9 +200,9 @@ struct Readers {
     drivers: Vec<SourceDriver>,
     watermarks: Vec<TimestampMs>,
     ended: Vec<bool>,
-    /// Those that have said that nothing comes for now: nobody waits for them.
+    /// The subtasks that are idle.
     idle: Vec<bool>,
-    /// How far time is for whoever takes the rows of all.
+    /// The watermark downstream of all subtasks.
     reached: TimestampMs,
     /// The rows that have come, with the least watermark at that time.
     rows: Vec<(i64, TimestampMs, TimestampMs)>,
@@ -276,7 +276,7 @@ impl Readers {
             if self.ended.iter().all(|ended| *ended) {
                 break;
             }
-            assert!(turn < 100_000, "no reader waits for ever");
+            assert!(turn < 100_000, "no reader waits forever");
             self.step(turn % self.drivers.len());
         }
     }

@@ -160,7 +160,7 @@ fn nothing_is_emitted_that_changes_nothing() {
 }
 
 #[test]
-fn a_group_without_rows_is_taken_back_and_forgotten() {
+fn a_group_without_rows_is_retracted_and_forgotten() {
     let mut test = over(RETRACT, count_and_sum(), "k:text n:int s:int");
     test.rows("+ a 1 ~\n+ b 1 ~");
     test.flush();
@@ -189,7 +189,7 @@ fn a_snapshot_has_the_groups_that_changed() {
 }
 
 #[test]
-fn a_row_may_be_taken_back_before_it_has_come() {
+fn a_row_may_be_retracted_before_it_has_come() {
     let all = vec![
         call("s:int", sum_udaf(), &[("v", 1)]),
         call("hi:int", max_udaf(), &[("v", 1)]),
@@ -211,7 +211,7 @@ fn a_row_may_be_taken_back_before_it_has_come() {
 }
 
 #[test]
-fn least_and_greatest_come_back_when_rows_are_taken_back() {
+fn least_and_greatest_come_back_when_rows_are_retracted() {
     let both =
         vec![call("lo:int", min_udaf(), &[("v", 1)]), call("hi:text", max_udaf(), &[("k", 0)])];
     let spec = GroupAggregateSpec {
@@ -383,7 +383,7 @@ fn what_rounding_leaves_of_a_sum_does_not_outlive_its_values() {
 }
 
 #[test]
-fn a_sum_of_floats_goes_on_after_a_restore_as_if_nothing_had_happened() {
+fn a_sum_of_floats_continues_after_a_restore_as_if_nothing_had_happened() {
     for (function, kind) in [(sum_udaf(), "sum"), (avg_udaf(), "average")] {
         for distinct in [false, true] {
             let mut aggregate = call("s:float", Arc::clone(&function), &[("f", 1)]);
@@ -514,7 +514,7 @@ fn fold(lines: Vec<String>) -> Vec<String> {
     rows.into_iter().filter(|(_, count)| *count == 1).map(|(row, _)| format!("+{row}")).collect()
 }
 
-/// Rows of random groups and values, each with whether it is taken back later.
+/// Rows of random groups and values, each with whether it is retracted later.
 fn rows() -> impl Strategy<Value = Vec<(u8, Option<i64>, Option<u8>, bool)>> {
     let row =
         (0..5_u8, proptest::option::of(-3..4_i64), proptest::option::of(0..4_u8), any::<bool>());
@@ -532,7 +532,7 @@ fn settings() -> ProptestConfig {
 proptest! {
     #![proptest_config(settings())]
 
-    /// Held against DataFusion's batch engine, whatever the batches, flushes and restores.
+    /// Compared with DataFusion's batch engine, for any batches, flushes and restores.
     #[test]
     fn groups_equal_batch_aggregation(
         rows in rows(),
@@ -552,7 +552,7 @@ proptest! {
             lines.extend(gone.map(|(k, v, d, _)| line('-', *k, *v, *d)));
             let rest = rows.iter().filter(|row| !row.3);
             stays = rest.map(|(k, v, d, _)| line('+', *k, *v, *d)).collect();
-            // Rows may also be taken back before they have come.
+            // A retraction may also arrive before its insertion.
             let middle = lines.len() / 2;
             lines.rotate_left(middle);
         }

@@ -54,7 +54,7 @@ fn floats_are_those_of_the_rows_that_are_left() {
 }
 
 #[test]
-fn what_cannot_take_a_row_back_is_computed_anew() {
+fn aggregates_that_cannot_retract_are_recomputed() {
     check(bit_or_udaf(), "int", "12", &["1", "4", "~"], "5");
     check(median_udaf(), "float", "9", &["0.5", "0.5", "7"], "0.5");
     check(median_udaf(), "float", "9", &[], "~");
@@ -74,7 +74,7 @@ fn sums(ttl_ms: u64) -> Harness {
 }
 
 #[test]
-fn a_group_that_has_begun_anew_does_not_take_back_a_row_that_has_expired() {
+fn a_recreated_group_does_not_retract_an_expired_row() {
     let mut test = sums(1_000);
     test.rows("+ 1 100");
     test.time(2_000);
@@ -91,7 +91,7 @@ fn a_group_that_has_begun_anew_does_not_take_back_a_row_that_has_expired() {
 }
 
 #[test]
-fn rows_that_a_group_does_not_tell_apart_are_taken_back_all_the_same() {
+fn rows_that_a_group_does_not_tell_apart_are_retracted_all_the_same() {
     let rows =
         |sign| (1..1000).map(|value| format!("{sign} 1 {value}\n")).collect::<Vec<_>>().concat();
     // The first has no time to live, and so its checkpoint lists no rows.
