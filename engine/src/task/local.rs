@@ -20,7 +20,7 @@ use crate::{Attempt, Epoch, Error, Generation, JobId, Result, StageId};
 /// sinks and returns the client's rows in arrival order.
 ///
 /// # Errors
-/// The first error of any task, or `Storage` where a sink cannot publish.
+/// The first error of any task, or `Storage` if a sink cannot commit.
 pub async fn run_local(
     job: JobId,
     graph: Arc<JobGraph>,
@@ -36,7 +36,7 @@ pub async fn run_local(
 /// the future stops the job.
 ///
 /// # Errors
-/// The first error of any task, or `Storage` where a sink cannot publish.
+/// The first error of any task, or `Storage` if a sink cannot commit.
 pub async fn run_local_to(
     job: JobId,
     graph: Arc<JobGraph>,

@@ -244,7 +244,7 @@ mod tests {
         }
     }
 
-    /// Returns the halves before and after the exchange.
+    /// Returns the local and final phases.
     fn halves(whole: WindowAggregateSpec, output: &str) -> [Harness; 2] {
         let (rows, partial) = (schema(INPUT), local_schema(&whole, &schema(INPUT)).unwrap());
         let local = LocalWindowAggregateSpec { whole: whole.clone() };
@@ -322,7 +322,7 @@ mod tests {
             cases: 64, failure_persistence: None, ..ProptestConfig::default()
         })]
 
-        /// Two halves, with several firsts and flushes, give what one operator gives.
+        /// Two phases, with several local subtasks and flushes, equal a single phase.
         #[test]
         fn two_halves_are_one_whole(
             rows in proptest::collection::vec((0_u8..4, -5_i64..5, 0_i64..40, 0_usize..2), 1..60),

@@ -255,7 +255,7 @@ pub(crate) fn divide_by_window(
     })
 }
 
-/// Divides a batch by slice, or by window where rows carry theirs. Returns the number of rows
+/// Divides a batch by slice, or by window if rows carry theirs. Returns the number of rows
 /// that have none as well.
 pub(crate) fn divide_batch(
     window: WindowSpec,

@@ -148,7 +148,7 @@ impl GroupTable {
             .map_err(|error| Error::compute("decode the keys of groups", error))
     }
 
-    /// Returns the hash of an id's key; 0 where there are no keys.
+    /// Returns the hash of an id's key; 0 if there are no keys.
     pub(crate) fn hash(&self, id: u32) -> u64 {
         if self.converter.is_some() { self.hashes[id as usize] } else { 0 }
     }

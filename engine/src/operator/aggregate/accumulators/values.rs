@@ -128,7 +128,7 @@ impl<T: ArrowPrimitiveType> Hash for Native<T> {
 /// Values of any other type, in Arrow's row format, which orders them.
 pub(super) struct RowValues {
     converter: RowConverter,
-    /// The argument's type, a struct where there are several.
+    /// The argument's type, a struct if there are several.
     kind: DataType,
     /// The row-format encoding of NULL.
     null: Box<[u8]>,

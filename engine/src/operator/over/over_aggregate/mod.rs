@@ -76,7 +76,7 @@ impl OverAggregate {
     /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` if rows cannot be ordered, `Compute` where a function does not take its arguments.
+    /// `Invalid` if rows cannot be ordered, `Compute` if a function rejects its arguments.
     pub(crate) fn new(
         spec: &OverAggregateSpec,
         node: &OperatorNode,

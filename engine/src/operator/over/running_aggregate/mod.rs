@@ -57,7 +57,7 @@ impl RunningAggregate {
     /// Creates the operator.
     ///
     /// # Errors
-    /// `Invalid` if keys or arguments cannot be kept, `Compute` where a function does not take
+    /// `Invalid` if keys or arguments cannot be kept, `Compute` if a function rejects
     /// them.
     pub(crate) fn new(
         spec: &RunningAggregateSpec,
