@@ -1,4 +1,4 @@
-//! The sink `blackhole`: takes everything and keeps nothing but a count.
+//! The `blackhole` sink, which counts rows and discards them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,14 +10,14 @@ use crate::batch::Batch;
 use crate::time::Watermark;
 use crate::{Epoch, Result};
 
-/// Counts the rows that it takes.
+/// Counts rows and discards them.
 #[derive(Debug, Default)]
 pub struct BlackholeSink {
     rows: Arc<AtomicU64>,
 }
 
 impl BlackholeSink {
-    /// Returns the number of rows that the writers of this sink took, retractions included.
+    /// Returns the number of rows written to this sink, including retractions.
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.rows.load(Ordering::Relaxed)

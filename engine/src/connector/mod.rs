@@ -1,9 +1,32 @@
-//! How rows come in and go out.
+//! Connectors: the sources that read tables and the sinks that write them.
 //!
-//! A connector is found by its name in `'connector' = '…'`. A source lists its splits, which the
-//! master does once per job, and opens a reader per split; readers know their position, which
-//! goes into checkpoints. A sink writes in two phases: writers prepare, one committer publishes
-//! what the job's head names.
+//! # Writing a source
+//!
+//! Implement [`Source`] and [`SplitReader`]. The master calls [`Source::splits`] when a job starts
+//! and assigns the splits to subtasks. A subtask calls [`Source::open`] for each of its splits and
+//! polls the reader. Every checkpoint stores [`SplitReader::position`], and after a restart the
+//! split is opened at that position, possibly on another worker. For exactly-once results, a reader
+//! must return the same rows from the same position.
+//!
+//! [`Divisible`] and [`Watch`] are optional. They let several subtasks share one split, and let an
+//! unbounded source discover new splits.
+//!
+//! # Writing a sink
+//!
+//! Implement [`Sink`] and [`SinkWriter`], which form a two-phase commit:
+//!
+//! 1. Each subtask passes its rows to [`SinkWriter::write`].
+//! 2. At a checkpoint barrier, [`SinkWriter::prepare`] makes them durable but not visible, and
+//!    returns [`Committable`]s, which are stored in the checkpoint.
+//! 3. Once the checkpoint is complete, one committer calls [`Sink::commit`] with the committables
+//!    of all subtasks. The call can be repeated after a failure, so it must be idempotent.
+//! 4. If the job is restored from an older checkpoint, [`Sink::roll_back`] undoes later commits.
+//!
+//! # Registering a connector
+//!
+//! Add an entry with the connector's name, options and constructors to `ENTRIES` in `registry.rs`.
+//! Constructors validate the options and do no I/O, because the planner calls them too. [`values`]
+//! is a small example of a source, and [`blackhole`] of a sink.
 
 pub mod blackhole;
 pub mod datagen;
@@ -39,38 +62,40 @@ use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Generation, JobId, Result};
 
-/// A part of a source that is read on its own: a file, a range of sequence numbers.
+/// A part of a source that is read independently, such as a file or a range of row numbers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Split {
-    /// Names the split, stable over the life of a job.
+    /// Identifies the split. It does not change during the life of a job.
     pub id: String,
-    /// Where reading begins, in the connector's own JSON. A reader's position has the same form.
+    /// Where reading starts, in the connector's own encoding (usually JSON). Checkpoints store it,
+    /// so later releases must be able to read it.
     pub position: String,
 }
 
-/// What connectors are given to work with.
+/// The environment of a connector.
 #[derive(Debug, Clone)]
 pub struct ConnectorContext {
-    /// Where files are.
+    /// The object stores, by URL scheme.
     pub storage: Storage,
-    /// The time.
+    /// The clock. Connectors do not read the system time directly.
     pub clock: ClockRef,
 }
 
-/// A table that can be read.
+/// A table that can be read. The [module documentation](self) gives an overview.
 #[async_trait]
 pub trait Source: Debug + Send + Sync {
-    /// Tells whether the source ends.
+    /// Returns whether the input is finite.
     fn bounded(&self) -> bool;
 
-    /// Lists the splits, at best at least `parallelism` of them.
+    /// Lists the splits at their initial positions. With fewer than `parallelism` splits some
+    /// subtasks stay idle, unless the source is [`Divisible`].
     ///
     /// # Errors
-    /// `Storage` or `Invalid` where there is nothing to read.
+    /// `Storage` or `Invalid` if the input is missing or cannot be listed.
     async fn splits(&self, parallelism: usize) -> Result<Vec<Split>>;
 
-    /// Cuts a split that has not been read into at most so many, for subtasks that share no process. It stays
-    /// whole where that would take reading it.
+    /// Divides an unread split into at most `parts` splits, for subtasks in different processes.
+    /// The split stays whole if dividing it would require reading its data.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -78,64 +103,69 @@ pub trait Source: Debug + Send + Sync {
         Ok(vec![split])
     }
 
-    /// Tells whether a read that is not answered means that there are no rows for now: those of a pipe are
-    /// still to be made, those of a file are not.
+    /// Returns whether a pending read means that no rows exist yet, as for a pipe. For a file it
+    /// only means that I/O is in progress.
     fn waits(&self) -> bool {
         false
     }
 
-    /// Returns the name that users know the split with this id by, such as a file's path.
+    /// Returns the name of a split for messages, such as the path of a file.
     fn split_name(&self, id: &str) -> String {
         id.to_owned()
     }
 
-    /// Opens a split at its position.
+    /// Opens a reader at the split's position.
     ///
     /// # Errors
-    /// `Storage` where it cannot be read.
+    /// `Storage` if the split cannot be read, and `Restore` if its position is invalid.
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>>;
 
-    /// Returns the source as one whose splits several readers can share, where they can.
+    /// Returns the source as [`Divisible`] if several readers can share a split.
     fn divisible(self: Arc<Self>) -> Option<Arc<dyn Divisible>> {
         None
     }
 }
 
-/// A source whose splits are cut into pieces that are read side by side.
+/// A source whose splits can be cut into *pieces*, which the subtasks of one process read in
+/// parallel.
 #[async_trait]
 pub trait Divisible: Debug + Send + Sync {
-    /// Begins to cut a split at its position.
+    /// Starts cutting a split at its position.
     ///
     /// # Errors
     /// As [`Source::open`].
     async fn pieces(&self, split: &Split, size: PieceSize) -> Result<Box<dyn Pieces>>;
 
-    /// Takes from `splits` those that stand for what is still to come, and looks out for it.
-    /// Returns `None` where nothing does.
+    /// Creates the [`Watch`] of an unbounded source. It removes from `splits` the placeholder
+    /// splits that hold the watch's state (see [`Watch::splits`]). Returns `None` if there are
+    /// none.
     ///
     /// # Errors
-    /// `Restore` where they cannot be read.
+    /// `Restore` if that state is invalid.
     fn watch(&self, splits: &mut Vec<SplitState>) -> Result<Option<Arc<dyn Watch>>>;
 }
 
-/// Looks out for splits that are added to a source which has no end.
+/// Discovers the new splits of an unbounded source.
 #[async_trait]
 pub trait Watch: Debug + Send + Sync {
-    /// Waits until it is time to look again, and returns the splits that it does not know, in the
-    /// order in which they are to be read. Nobody else is looking at the same time.
+    /// Waits until the next poll is due and returns the new splits, in the order in which to read
+    /// them. Calls never overlap.
     ///
     /// # Errors
-    /// `Storage` where the source cannot be looked at, `Invalid` where something known has changed.
+    /// `Storage` if the source cannot be listed, and `Invalid` if data that was already discovered
+    /// has changed.
     async fn look(&self) -> Result<Vec<Split>>;
 
-    /// Knows these splits from now on.
+    /// Records splits from [`look`](Self::look) as known. The caller queues them under the same
+    /// lock, so a checkpoint has each split either as queued or as undiscovered.
     fn add(&self, found: &[Split]);
 
-    /// Tells whether the splits grow that it finds. Then it knows how far they have been cut into
-    /// pieces, and finds the same split again where there is more.
+    /// Returns whether splits can grow. If so, the watch tracks how far each has been cut into
+    /// pieces, and returns it again when there is more data.
     fn follows(&self) -> bool;
 
-    /// Learns how far such a split has been cut, and whether there is another piece for now.
+    /// Reports the position up to which a growing split has been cut, and whether another piece is
+    /// available now.
     fn cut(&self, id: &str, position: &str, has_more: bool);
 
     /// Names the sequence that a split belongs to, such as a log with its rotated files. If the
@@ -144,69 +174,70 @@ pub trait Watch: Debug + Send + Sync {
         split.id.clone()
     }
 
-    /// Returns the splits that stand for what it does not know.
+    /// Returns the watch's state for a checkpoint, as placeholder splits that stand for the data
+    /// still to be discovered.
     fn splits(&self) -> Vec<Split>;
 }
 
-/// How large pieces are.
+/// The target size of pieces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PieceSize {
-    /// How many readers share the split.
+    /// The number of readers that share the split.
     pub readers: usize,
-    /// What a piece should take of memory, in bytes: towards the end less and less, so that no
-    /// reader waits long for another.
+    /// The range of a piece's size in memory. Pieces should shrink toward the end of a split, so
+    /// that the readers finish together.
     pub bytes: RangeInclusive<usize>,
 }
 
 impl PieceSize {
-    /// What a piece takes of memory, in bytes: enough to make reading it pay, little enough to begin
-    /// and end together.
+    /// The default range: large enough to amortize the cost of a piece, and small enough to balance
+    /// the readers.
     pub(crate) const BYTES: RangeInclusive<usize> = 256 << 10..=4 << 20;
 }
 
-/// Cuts a split into pieces, one after the other.
+/// Cuts one split into consecutive pieces.
 #[async_trait]
 pub trait Pieces: Send {
-    /// Returns the next piece: a split of its own, which ends where the next one begins, and its
-    /// reader. There is at least one; after the last it is not called any more. Dropping the future
-    /// loses nothing.
+    /// Returns the next piece and its reader. A piece is a split that ends where the next one
+    /// begins. There is at least one, and this is not called after the last. Must be cancel safe.
     ///
     /// # Errors
     /// As [`SplitReader::read`].
     async fn next(&mut self) -> Result<(Split, Box<dyn SplitReader>)>;
 
-    /// Tells whether there is another piece.
+    /// Returns whether there is another piece.
     fn has_more(&self) -> bool;
 
-    /// Returns the position after the pieces that were returned.
+    /// Returns the position after the pieces returned so far.
     fn position(&self) -> String;
 }
 
-/// What a reader has to say.
+/// The result of [`SplitReader::read`].
 #[derive(Debug)]
 pub enum Read {
-    /// Rows, at best about 8192.
+    /// A batch of rows, ideally about 8192.
     Rows(RecordBatch),
-    /// Nothing before this time (a paced source).
+    /// No rows are due before this time. Rate-limited sources return it instead of sleeping.
     NotBefore(Instant),
-    /// The split has ended.
+    /// The split is finished.
     End,
 }
 
 /// Reads one split.
 #[async_trait]
 pub trait SplitReader: Send {
-    /// Returns the next rows. Dropping the future before it is done loses nothing.
+    /// Returns the next rows. Must be cancel safe: if the future is dropped before it completes, no
+    /// rows are lost.
     ///
     /// # Errors
     /// `MalformedRow`, `Storage` or `Io`.
     async fn read(&mut self) -> Result<Read>;
 
-    /// Returns the position after the rows that were returned, in the form of
-    /// [`Split::position`].
+    /// Returns the position after the rows returned so far, in the format of [`Split::position`].
     fn position(&self) -> String;
 
-    /// Returns the watermark after the rows that were returned, where the reader knows it better than they do.
+    /// Returns the watermark after the rows returned so far, if the reader knows it independently
+    /// of their timestamps.
     fn watermark(&self) -> Option<TimestampMs> {
         None
     }
@@ -214,35 +245,35 @@ pub trait SplitReader: Send {
     /// Returns the number of malformed rows that were skipped since the split was opened.
     fn skipped_rows(&self) -> u64;
 
-    /// Returns an estimate of the bytes that it holds between two reads.
+    /// Returns the estimated memory held between reads, in bytes.
     fn memory_bytes(&self) -> usize;
 }
 
-/// Something that a sink's writer has made ready and that its committer publishes, in the
-/// connector's own JSON. It goes into the checkpoint's manifest.
+/// Describes output that a writer has prepared and the committer will publish, in the connector's
+/// own JSON. It is stored in the checkpoint's manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committable(pub String);
 
-/// Which commit of which job: the same for every repetition of it.
+/// Identifies a commit. A repeated commit has the same id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitId {
-    /// The job, by a name that no other one has or ever had.
+    /// The job's id, which no other job has or ever had.
     pub job: JobId,
     /// The job's generation when the checkpoint was taken.
     pub generation: Generation,
-    /// The checkpoint.
+    /// The checkpoint number.
     pub epoch: Epoch,
-    /// Whether the job has finished with it.
+    /// Whether this is the final commit of a finished job.
     pub last: bool,
-    /// The earlier generations whose work it goes on from, each with the checkpoint from which the
-    /// next one started: what they made ready up to there belongs to this job's output.
+    /// The earlier generations that this one descends from, each with the checkpoint from which its
+    /// successor resumed. What they prepared up to that checkpoint is part of the job's output.
     pub ancestors: Vec<(Generation, Epoch)>,
 }
 
 impl CommitId {
-    /// Tells whether what a generation made ready for a checkpoint is part of what the job has
-    /// made when it is at this one. What generations made that were given up is not, nor what was
-    /// made after a checkpoint that a later generation went back to.
+    /// Returns whether what `generation` prepared for checkpoint `epoch` is part of the job's
+    /// output as of this commit. Output of abandoned generations is not, nor is output after a
+    /// checkpoint that a later generation was restored from.
     #[must_use]
     pub fn includes(&self, generation: Generation, epoch: Epoch) -> bool {
         let own = (self.generation, self.epoch);
@@ -251,11 +282,11 @@ impl CommitId {
     }
 }
 
-/// What a table consists of at one moment, in the connector's own terms. For files, their names.
+/// The content of a table at one time, in the connector's own terms, such as file names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableSnapshot(pub Vec<String>);
 
-/// A table that can be written.
+/// A table that can be written. The [module documentation](self) describes the protocol.
 #[async_trait]
 pub trait Sink: Debug + Send + Sync {
     /// Checks, without changing anything, that a new job may write the table. Returns the table's
@@ -267,9 +298,11 @@ pub trait Sink: Debug + Send + Sync {
         Ok(None)
     }
 
-    /// Records the snapshot that a job replaces, before a generation runs from the beginning. The
-    /// snapshot was taken before the job's sources listed their splits. It `is_exact` if the table
-    /// was still the same afterwards.
+    /// Records the snapshot that a job replaces. Called before a generation runs from the
+    /// beginning.
+    ///
+    /// The snapshot was taken before the job's sources listed their splits. `is_exact` is true if
+    /// the table was unchanged afterwards.
     ///
     /// # Errors
     /// `Storage`; calling again is safe.
@@ -283,30 +316,34 @@ pub trait Sink: Debug + Send + Sync {
         Ok(())
     }
 
-    /// Returns what the user should be told about the commits since the last call.
+    /// Returns the warnings for the user from commits since the last call.
     async fn take_warnings(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Makes the writer of a subtask. `attempt` is unique among all writers of the job, now and
-    /// after every restart, and goes into the names of what is staged: the job's id, generation,
-    /// attempt and stage, joined by `-`, so that committers know what dead attempts of a job left.
+    /// Creates the writer of a subtask.
+    ///
+    /// `attempt` is the job id, generation, attempt and stage, joined by `-`. It differs after
+    /// every restart. Use it with `subtask` in the names of staged data, so that writers do not
+    /// collide and the committer can recognize what failed attempts left behind.
     ///
     /// # Errors
     /// `Storage` or `Invalid`.
     async fn writer(&self, subtask: usize, attempt: &str) -> Result<Box<dyn SinkWriter>>;
 
-    /// Publishes what the writers of all subtasks made ready for one checkpoint: all or nothing,
-    /// and once, however often it is called with the same id.
+    /// Atomically publishes what all writers prepared for one checkpoint. Must be idempotent:
+    /// repeating the call with the same id publishes nothing more.
     ///
     /// # Errors
     /// `Storage`; calling again is safe.
     async fn commit(&self, id: &CommitId, committables: &[Committable]) -> Result<()>;
 
-    /// Takes back what earlier generations of the job published after `id.epoch`: generation
-    /// `id.generation` goes on from that checkpoint. What they publish only later, because they
-    /// are slow, does not count either. Never called after a commit of INSERT OVERWRITE that was
-    /// the last. Sinks for people to watch take nothing back.
+    /// Undoes what earlier generations of the job committed after checkpoint `id.epoch`, from which
+    /// generation `id.generation` resumes. Commits of those generations that arrive later must not
+    /// take effect either.
+    ///
+    /// This is never called after the final commit of an INSERT OVERWRITE. Sinks that only display
+    /// rows do nothing.
     ///
     /// # Errors
     /// `Storage`; calling again is safe.
@@ -316,18 +353,20 @@ pub trait Sink: Debug + Send + Sync {
 /// Writes the rows of one subtask.
 #[async_trait]
 pub trait SinkWriter: Send {
-    /// Learns how many bytes it should hold at most, where it has a choice.
+    /// Sets the most memory that the writer should use for buffering, in bytes.
     fn limit_memory(&mut self, _bytes: usize) {}
 
-    /// Takes rows.
+    /// Accepts a batch. Its weights, if any, mark retractions; see [`SinkMode`].
     ///
     /// # Errors
     /// `Storage` or `Io`.
     async fn write(&mut self, batch: Batch) -> Result<()>;
 
-    /// Makes durable what was written since the last call, without publishing it. Called at a
-    /// barrier and at the end. `watermark` is that of the rows that were written, `None` while the
-    /// input is idle: time does not wait for it.
+    /// Makes the rows written since the last call durable, without publishing them. Called at each
+    /// barrier and at the end of input.
+    ///
+    /// `watermark` is the input's watermark, or `None` if the input is idle and must not hold back
+    /// event time.
     ///
     /// # Errors
     /// `Storage` or `Io`.
@@ -337,18 +376,17 @@ pub trait SinkWriter: Send {
         watermark: Option<Watermark>,
     ) -> Result<Vec<Committable>>;
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns the estimated memory use in bytes.
     fn memory_bytes(&self) -> usize;
 
-    /// Shows what can be shown at once, for sinks that people watch. Called when the input has
-    /// run dry.
+    /// Called when no input is waiting. Sinks that display rows should show them now.
     ///
     /// # Errors
     /// `Storage` or `Io`.
     async fn flush(&mut self) -> Result<()>;
 }
 
-/// Which changes a sink takes.
+/// The kinds of changes that a sink accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SinkMode {
     /// Insertions only.
@@ -359,7 +397,7 @@ pub enum SinkMode {
     Changelog,
 }
 
-/// A table as a connector sees it, to make a [`Source`] or [`Sink`] of.
+/// A table definition as a connector sees it.
 #[derive(Debug, Clone)]
 pub struct TableOptions {
     /// The table's name.
@@ -379,13 +417,13 @@ pub type SourceRef = Arc<dyn Source>;
 /// A shared [`Sink`].
 pub type SinkRef = Arc<dyn Sink>;
 
-/// How far a split has been read: what a source's checkpoint consists of.
+/// The progress of one split. A source's checkpoint is a list of these.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitState {
     /// The split, at the position after the last emitted row.
     pub split: Split,
     /// The split's watermark, in milliseconds.
     pub watermark: TimestampMs,
-    /// Whether it has ended.
+    /// Whether the split has been read to its end.
     pub finished: bool,
 }

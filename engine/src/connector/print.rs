@@ -1,4 +1,4 @@
-//! The sink `print`: writes changes for people to read, in the manner of Flink's: `+I[1, abc]`.
+//! The `print` sink, which prints changes as Flink does: `+I[1, abc]`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,8 +29,8 @@ const FORMAT: FormatOptions<'static> = FormatOptions::new()
 
 static IS_OUTPUT_CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// Tells whether rows could not be printed in this process because nobody reads its output any
-/// more, as behind `| head`.
+/// Returns whether printing has failed in this process because the reader closed the pipe, as `|
+/// head` does.
 pub fn is_output_closed() -> bool {
     IS_OUTPUT_CLOSED.load(Ordering::Relaxed)
 }
@@ -38,7 +38,7 @@ pub fn is_output_closed() -> bool {
 /// Where lines go, shared by the writers of all subtasks.
 type Lines = Arc<Mutex<dyn Write + Send>>;
 
-/// Prints rows on standard output, a line each.
+/// Prints one line per row on standard output or standard error.
 pub struct PrintSink {
     prefix: String,
     upsert_key: Option<Vec<usize>>,
@@ -50,11 +50,12 @@ pub struct PrintSink {
 const CLEAR_LINE: &str = "\r\x1b[K";
 
 impl PrintSink {
-    /// Makes the sink. `print-identifier` begins each line; `standard-error` says where to.
-    /// `upsert_key` are the columns that tell updates from insertions and deletions.
+    /// Creates the sink. The option `print-identifier` prefixes each line, and `standard-error`
+    /// selects the stream. `upsert_key` lists the columns by which updates are distinguished from
+    /// insertions and deletions.
     ///
     /// # Errors
-    /// `Invalid` where an option is unknown or wrong.
+    /// `Invalid` if an option is unknown or invalid.
     pub fn new(options: &BTreeMap<String, String>, upsert_key: Option<Vec<usize>>) -> Result<Self> {
         Ok(Self::from_options(options, upsert_key)?)
     }
@@ -77,10 +78,10 @@ impl PrintSink {
         Ok(Self { start, ..Self::with_lines(options, upsert_key, lines)? })
     }
 
-    /// Makes a sink whose lines go elsewhere.
+    /// Creates a sink that prints to `lines`.
     ///
     /// # Errors
-    /// `Invalid` where an option is unknown.
+    /// `Invalid` if an option is unknown.
     pub fn with_lines(
         options: &BTreeMap<String, String>,
         upsert_key: Option<Vec<usize>>,

@@ -1,5 +1,5 @@
-//! Random numbers by position: the n-th of a stream is computed from n alone, so that any split
-//! generates any part, and every column on its own.
+//! Counter-based random numbers. The n-th value of a stream depends only on n, so splits and
+//! columns can be generated independently.
 
 /// The odd number nearest to 2^64 divided by the golden ratio, splitmix64's step.
 const STEP: u64 = 0x9E37_79B9_7F4A_7C15;

@@ -1,4 +1,4 @@
-//! Connectors by name: which options they take, what they can do, and how they are made.
+//! The table of connectors: their names, options, capabilities and constructors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,32 +19,32 @@ use crate::storage::Storage;
 use crate::time::SimulatedClock;
 use crate::{Error, OperatorId, Result};
 
-/// What the planner needs to know of a table's connector.
+/// The capabilities of a table's connector, for the planner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectorInfo {
     /// Whether the table can be read.
     pub source: bool,
-    /// Which changes it takes where it can be written.
+    /// The changes that the table accepts, or `None` if it cannot be written.
     pub sink: Option<SinkMode>,
-    /// Whether reading it ends.
+    /// Whether the table is bounded.
     pub bounded: bool,
-    /// Whether a lookup join may read it to its end and keep it.
+    /// Whether a lookup join may load the whole table into memory.
     pub lookup: bool,
 }
 
-/// A connector's entry: everything about it that does not depend on a table.
+/// The properties of a connector that do not depend on a table.
 struct Entry {
     name: &'static str,
     options: &'static [&'static str],
-    /// What further options begin with, as in `fields.`.
+    /// Prefixes of further options, such as `fields.`.
     prefixes: &'static [&'static str],
     source: Option<MakeSource>,
     sink: Option<(SinkMode, MakeSink)>,
-    /// Whether its source applies a filter itself.
+    /// Whether the source accepts a filter for pushdown.
     enforces: Option<fn(&TableOptions, &Expr) -> bool>,
-    /// Whether two tables of it may have rows in common.
+    /// Whether two tables may share data.
     overlap: Option<fn(&Options, &Options) -> bool>,
-    /// Whether its sink does something by the watermark.
+    /// Whether the sink needs watermarks.
     awaits_watermark: Option<fn(&Options) -> bool>,
     /// Whether a table can be read only once.
     is_read_once: Option<fn(&Options) -> bool>,
@@ -148,10 +148,10 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     ENTRIES.iter().map(|entry| entry.name)
 }
 
-/// Tells what a table's connector can do, after checking the table's options. Does no I/O.
+/// Validates a table definition and returns its connector's capabilities. Reads no data.
 ///
 /// # Errors
-/// `Invalid` where there is no such connector, or an option is unknown, missing or wrong.
+/// `Invalid` if the connector does not exist, or an option is unknown, missing or invalid.
 pub fn describe(connector: &str, table: &TableOptions) -> Result<ConnectorInfo> {
     Ok(validate(connector, table)?)
 }
@@ -180,27 +180,26 @@ pub fn validate(connector: &str, table: &TableOptions) -> Result<ConnectorInfo, 
     Ok(info)
 }
 
-/// Tells whether a table's source applies `filter` itself when it gets it in
+/// Returns whether `filter` can be pushed down: the source applies it exactly if it is in
 /// [`SourceSpec::filters`].
 #[must_use]
 pub fn enforces(connector: &str, table: &TableOptions, filter: &Expr) -> bool {
     hook(connector, |entry| entry.enforces).is_some_and(|enforces| enforces(table, filter))
 }
 
-/// Tells whether a table does something by the watermark of the rows that are written into it.
+/// Returns whether a table's sink needs the watermark of its input.
 #[must_use]
 pub fn awaits_watermark(connector: &str, options: &BTreeMap<String, String>) -> bool {
     hook(connector, |entry| entry.awaits_watermark).is_some_and(|awaits| awaits(options))
 }
 
-/// Tells whether a table can be read only once, so that no checkpoint helps a job that reads it.
+/// Returns whether a table cannot be replayed, so that a job that reads it cannot be restored.
 #[must_use]
 pub fn is_read_once(connector: &str, options: &BTreeMap<String, String>) -> bool {
     hook(connector, |entry| entry.is_read_once).is_some_and(|is_read_once| is_read_once(options))
 }
 
-/// Tells by their options whether rows that are written into one of two tables of a connector may
-/// be read from the other.
+/// Returns whether rows written to one table may be read from the other, judging by their options.
 #[must_use]
 pub fn overlap(
     connector: &str,
@@ -210,10 +209,10 @@ pub fn overlap(
     hook(connector, |entry| entry.overlap).is_some_and(|overlap| overlap(one, other))
 }
 
-/// Makes the source of a table.
+/// Creates the source of a table.
 ///
 /// # Errors
-/// `Invalid` where the connector does not exist, cannot be read, or refuses its options.
+/// `Invalid` if the connector does not exist, has no source, or rejects the options.
 pub fn source(spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef> {
     let make = find(&spec.connector)?.source.ok_or_else(|| {
         let SourceSpec { table, connector, .. } = spec;
@@ -224,10 +223,10 @@ pub fn source(spec: &SourceSpec, context: &ConnectorContext) -> Result<SourceRef
     Ok(make(spec, context)?)
 }
 
-/// Makes the sink of a table.
+/// Creates the sink of a table.
 ///
 /// # Errors
-/// `Invalid` where the connector does not exist, cannot be written, or refuses its options.
+/// `Invalid` if the connector does not exist, has no sink, or rejects the options.
 pub fn sink(spec: &SinkSpec, context: &ConnectorContext) -> Result<SinkRef> {
     let SinkTarget::Connector { connector, .. } = &spec.target else {
         return Err(not_the_client());
@@ -262,7 +261,7 @@ fn find(connector: &str) -> OptionResult<&'static Entry> {
     })
 }
 
-/// Returns what only some connectors have.
+/// Returns an optional function of a connector's entry.
 fn hook<F>(connector: &str, of: fn(&Entry) -> Option<F>) -> Option<F> {
     find(connector).ok().and_then(of)
 }

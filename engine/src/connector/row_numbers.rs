@@ -1,4 +1,4 @@
-//! What the generating sources share: the numbers of their rows, cut into splits, and a pace.
+//! Row numbering and rate limiting for the generating sources, `datagen` and `nexmark`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::{Error, Result};
 /// The newest version of a position that this release reads. Version 1 does not state its version.
 const POSITION_VERSION: u64 = 1;
 
-/// A split's share of the numbers `0, 1, 2, …`: they are dealt out in blocks in turn, so that
-/// splits read side by side advance in step.
+/// One split's part of the row numbers `0, 1, 2, …`. Blocks of numbers are assigned to the splits
+/// round-robin, so that splits that are read in parallel advance together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Stripe {
     split: u64,
@@ -25,7 +25,7 @@ pub(super) struct Stripe {
 }
 
 impl Stripe {
-    /// Cuts the numbers into `splits` shares of blocks of `block` numbers.
+    /// Divides the numbers among `splits` splits, in blocks of `block`.
     pub(super) fn splits(splits: usize, block: u64) -> Vec<Split> {
         let splits = splits.max(1) as u64;
         let stripe = |split| Self { split, splits, block, next: split * block };
@@ -93,13 +93,13 @@ impl Stripe {
     }
 }
 
-/// Returns how many adjacent numbers a split takes at a time: as many as fit a batch or, in a
-/// paced source, what comes in ten milliseconds, since the others wait for it.
+/// Returns the block size: `full`, or ten milliseconds of rows if the source is rate-limited, since
+/// other splits wait for the block.
 pub(super) fn block_size(rows_per_second: Option<u64>, full: u64) -> u64 {
     rows_per_second.map_or(full, |rate| (rate / 100).clamp(1, full))
 }
 
-/// Holds a source to a number of rows per second over all its splits.
+/// Limits the rows per second of a source, over all its splits.
 #[derive(Debug)]
 pub(super) struct RateLimiter {
     rows_per_second: u64,
@@ -131,7 +131,7 @@ impl RateLimiter {
     }
 }
 
-/// What a generating reader does next.
+/// The next action of a generating reader.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// Make the rows of these numbers.
@@ -142,7 +142,7 @@ pub(super) enum Next {
     End,
 }
 
-/// A split's share of the numbers below an end, held to a pace.
+/// Hands out a split's row numbers below `end`, subject to a rate limit.
 #[derive(Debug)]
 pub(super) struct Counter {
     pub(super) stripe: Stripe,

@@ -1,4 +1,4 @@
-//! The source `system`: a table that the system has of itself, as it is when it is read or as it grows.
+//! The `system` source, which reads a snapshot of a system table or follows it as it grows.
 
 use std::sync::Arc;
 
@@ -29,7 +29,8 @@ const BEGIN: &str = "";
 /// The position from then on, of a table that is not followed.
 const READ: &str = "read";
 
-/// Tells whether a filter compares columns with constants. A table that is followed leaves out nothing.
+/// Returns whether a filter can be pushed down: it compares columns with constants, and the table
+/// is not followed.
 pub(super) fn enforces(table: &TableOptions, filter: &Expr) -> bool {
     use Operator::{Eq, Gt, GtEq, Lt, LtEq, Or};
     let is_column = |expr: &Expr| matches!(expr, Expr::Column(_));
@@ -71,7 +72,7 @@ fn comparison(filter: &Arc<dyn PhysicalExpr>) -> Option<(String, Operator, Vec<S
         .then(|| (column, operator, [values, other.2].concat()))
 }
 
-/// Reads a table of the system.
+/// Reads a system table.
 #[derive(Debug)]
 pub struct SystemSource {
     table: String,
@@ -81,10 +82,10 @@ pub struct SystemSource {
 }
 
 impl SystemSource {
-    /// Makes the source of the columns in `spec.schema`.
+    /// Creates the source for the columns in `spec.schema`.
     ///
     /// # Errors
-    /// `Invalid` where no table is named.
+    /// `Invalid` if the option `table` is missing or `follow` is invalid.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
         Ok(Self::from_spec(spec, context)?)
     }

@@ -1,8 +1,8 @@
-//! The source `values`: rows that are written in the table's definition, for demonstrations and
-//! for tests, which see with it what a query has emitted before its input ends.
+//! The `values` source, whose rows are in the table definition. It serves demonstrations, and tests
+//! of what a query emits before its input ends.
 //!
-//! Rows are JSON lines; blank lines divide them into batches, which come at a pace. After the last
-//! of them the table may stay open for a while or for ever.
+//! The rows are JSON Lines. Blank lines separate batches, which are emitted on a schedule. After
+//! the last batch the table can stay open for some time or indefinitely.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -33,7 +33,7 @@ pub const OPTIONS: &[&str] = &[
     CHANGELOG_MODE,
 ];
 
-/// Hands out the rows of a table's definition.
+/// Emits the rows of a table definition.
 #[derive(Debug)]
 pub struct ValuesSource {
     batches: Vec<RecordBatch>,
@@ -54,10 +54,10 @@ struct Schedule {
 }
 
 impl ValuesSource {
-    /// Makes the source of the columns in `spec.schema`.
+    /// Creates the source for the columns in `spec.schema`.
     ///
     /// # Errors
-    /// `Invalid` where an option is wrong, `MalformedRow` where a row is.
+    /// `Invalid` if an option is invalid, and `MalformedRow` if a row is.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
         Ok(Self::from_spec(spec, context)?)
     }

@@ -1,4 +1,4 @@
-//! Compressed files, as streams of blocks.
+//! Streaming gzip and zstd compression of whole files.
 
 use std::io::{ErrorKind, Write};
 
@@ -9,10 +9,10 @@ use crate::{Error, Result};
 /// The content after which one step of decompression ends. A few bytes of a file can stand for gigabytes.
 const STEP_BYTES: usize = 1 << 20;
 
-/// How a file is compressed as a whole.
+/// The compression of a whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     None,
     /// RFC 1952, `.gz`; a file may have several members.
     Gzip,
@@ -21,7 +21,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// Returns what a file's extension says.
+    /// Infers the compression from a file's extension.
     #[must_use]
     pub fn of_file_name(name: &str) -> Self {
         match name.rsplit_once('.').map(|(_, extension)| extension) {
@@ -31,7 +31,7 @@ impl Compression {
         }
     }
 
-    /// Returns what is appended to a file's name.
+    /// Returns the suffix of file names, including the dot.
     #[must_use]
     pub fn extension(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ impl Compression {
     }
 }
 
-/// Turns the blocks of a compressed file into those of its content.
+/// Decompresses a file block by block.
 pub(crate) enum Decompressor {
     None,
     Gzip(Box<flate2::write::MultiGzDecoder<Vec<u8>>>),
@@ -80,7 +80,7 @@ impl Decompressor {
         }
     }
 
-    /// Returns what remains once the file has ended, and complains where it ended too early.
+    /// Returns the remaining content at the end of the file. Fails if the file is truncated.
     pub(crate) fn finish(&mut self) -> std::io::Result<Vec<u8>> {
         match self {
             Self::None => Ok(Vec::new()),
@@ -149,9 +149,9 @@ fn invalid_zstd(error: &std::io::Error) -> std::io::Error {
     std::io::Error::new(ErrorKind::InvalidData, reason)
 }
 
-/// Compresses the content of a file that is being written.
+/// Compresses a file as it is written.
 pub(crate) enum Compressor {
-    /// Between two members or frames, which are one file.
+    /// Between two gzip members or zstd frames of one file. This state holds no memory.
     Paused(Compression),
     None(Vec<u8>),
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
@@ -198,7 +198,7 @@ impl Compressor {
         })
     }
 
-    /// Frees its memory and returns the bytes of all content that are still to come.
+    /// Ends the current member or frame to free memory, and returns the pending bytes.
     pub(crate) fn pause(&mut self) -> Result<Vec<u8>> {
         let compression = match self {
             Self::Paused(compression) => *compression,

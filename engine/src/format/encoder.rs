@@ -1,4 +1,4 @@
-//! Rows to the bytes of a file.
+//! Encodes rows as the bytes of a CSV, JSON or Parquet file.
 
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ impl Encoder {
         }
     }
 
-    /// Returns an estimate of what it holds of rows whose bytes are not ready, in bytes.
+    /// Returns the estimated memory used by rows that have not been returned as bytes.
     pub(crate) fn held_bytes(&self) -> u64 {
         match &self.0 {
             Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.held_bytes(),
@@ -89,7 +89,7 @@ impl Encoder {
         }
     }
 
-    /// Returns an estimate of what it holds until the file ends, in bytes.
+    /// Returns the estimated memory that cannot be freed until the file ends.
     pub(crate) fn footer_bytes(&self) -> usize {
         let Kind::Parquet(writer) = &self.0 else { return 0 };
         let groups = writer.flushed_row_groups();
@@ -97,7 +97,7 @@ impl Encoder {
         BUFFER_BYTES + chunks * CHUNK_FOOTER_BYTES
     }
 
-    /// Frees what it holds and returns its bytes. More rows may follow.
+    /// Frees buffered data and returns its bytes. More rows may follow.
     pub(crate) fn flush(&mut self) -> Result<Vec<u8>> {
         match &mut self.0 {
             Kind::Csv { compressor, .. } | Kind::Json(compressor) => compressor.pause(),
@@ -117,10 +117,10 @@ impl Encoder {
     }
 }
 
-/// Writes rows as JSON, one object a line, with nulls.
+/// Encodes rows as JSON Lines. NULLs are written explicitly.
 ///
 /// # Errors
-/// A column of a type that JSON does not have.
+/// A column has a type that JSON cannot represent.
 pub fn json_text(rows: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
     let mut text = Vec::with_capacity(128 * rows.num_rows());
     let mut writer = arrow::json::WriterBuilder::new()

@@ -1,4 +1,4 @@
-//! Values written as text: the fields of CSV files and the values in partition folders.
+//! Parses scalar values from strings, for CSV fields and the names of partition directories.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use chrono::{DateTime, Utc};
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
-/// Refuses types that are not written as one field.
+/// Rejects a column whose values cannot be written as one field. `format` names the destination in
+/// the message.
 pub(crate) fn check_type(format: &str, field: &Field) -> Result<()> {
     if type_name(field.data_type()).is_some() {
         return Ok(());
@@ -35,8 +36,8 @@ pub(crate) fn parse_value(data_type: &DataType, text: Option<&str>) -> Option<Ar
     (!misfit).then_some(array)
 }
 
-/// Parses the fields of a column; a field that does not fit is null and told to `misfit` with its
-/// row. Returns `None` for types that are not written as one field.
+/// Parses the fields of a column. An invalid field becomes NULL and is passed to `misfit` with its
+/// row. Returns `None` for unsupported types.
 pub(crate) fn parse_column<'a>(
     data_type: &DataType,
     fields: impl Iterator<Item = Option<&'a str>>,

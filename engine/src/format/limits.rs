@@ -16,7 +16,7 @@ pub(super) const JSON_DEPTH_MAX: usize = 1000;
 /// The longest message about a record. It may quote a value of any length.
 const MESSAGE_BYTES_MAX: usize = 1000;
 
-/// A limit that a record has passed. The record is malformed.
+/// A limit that a record exceeds, which makes it malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExceededLimit {
     CsvBytes,
@@ -75,7 +75,7 @@ pub(super) fn is_nested_too_deeply(line: &[u8]) -> bool {
     false
 }
 
-/// Leaves out the middle of a message that quotes too much of the input.
+/// Elides the middle of a message that quotes too much input.
 pub(crate) fn shortened(message: &str) -> String {
     if message.len() <= MESSAGE_BYTES_MAX {
         return message.to_owned();

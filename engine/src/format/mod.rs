@@ -1,4 +1,6 @@
-//! Rows as bytes: CSV, JSON lines, Parquet.
+//! File formats: CSV, JSON Lines and Parquet, and gzip or zstd compression.
+//!
+//! `csv`, `json` and `parquet` hold the code of each format. `encoder` writes all three.
 
 mod compression;
 mod csv;
@@ -33,19 +35,19 @@ pub(crate) use time_text::{TimestampFormatter, column_as_text};
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
-/// How the rows of a file are written down.
+/// The encoding of the rows of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Comma-separated values, RFC 4180.
     Csv,
-    /// One JSON object a line.
+    /// JSON Lines: one object per line.
     Json,
     /// Apache Parquet.
     Parquet,
 }
 
 impl Format {
-    /// Returns the name, as in `'format' = 'csv'`; also the extension of files.
+    /// Returns the name, as in `'format' = 'csv'`. It is also the file extension.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -55,7 +57,7 @@ impl Format {
         }
     }
 
-    /// Refuses a column that files of this format cannot hold.
+    /// Rejects a column whose type the format does not support.
     pub(crate) fn check_column(self, field: &Field) -> Result<()> {
         match self {
             Self::Csv => check_type("csv", field),
@@ -87,17 +89,17 @@ fn keys_are_text(data_type: &DataType) -> bool {
 /// The dialect of a CSV file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CsvStyle {
-    /// Whether the first line of what is written names the columns.
+    /// Whether a header line is written.
     pub header: bool,
-    /// What is between fields.
+    /// The field separator.
     pub delimiter: u8,
-    /// What is around fields that contain delimiters or line ends; doubled or escaped inside.
+    /// Encloses fields that contain delimiters or line breaks. Within a field it is doubled or
+    /// escaped.
     pub quote: u8,
-    /// What is before a character that is to be text: a quote inside of quotes, a delimiter
-    /// outside. After it, as in Flink, `n`, `r`, `t` and `0` are the control characters that they
-    /// are in C.
+    /// Makes the next character literal, such as a quote inside quotes or a delimiter outside. As
+    /// in Flink, `n`, `r`, `t` and `0` after it are control characters, as in C.
     pub escape: Option<u8>,
-    /// The field that stands for null.
+    /// The field value that stands for NULL.
     pub null_literal: String,
 }
 
@@ -113,8 +115,8 @@ impl Default for CsvStyle {
     }
 }
 
-/// Returns the length of the byte order mark that a text begins with, or `None` where `content`
-/// holds too little of it to tell. `ended` says that there is no more.
+/// Returns the length of the byte order mark at the start of a file (0 if there is none), or `None`
+/// if `content` is too short to tell. `ended` is true if no more input follows.
 pub(crate) fn bom_length(content: &[u8], ended: bool) -> Option<usize> {
     const MARK: &[u8] = "\u{feff}".as_bytes();
     if content.starts_with(MARK) {
@@ -123,46 +125,46 @@ pub(crate) fn bom_length(content: &[u8], ended: bool) -> Option<usize> {
     (ended || !MARK.starts_with(content)).then_some(0)
 }
 
-/// Gathers the rows of a text file and turns them into batches.
+/// Buffers the records of a text file and decodes them into batches.
 ///
-/// It takes no more of its input than fills a batch, so that what it has consumed when a batch is
-/// taken is the position after the batch's last row.
+/// A decoder consumes no input beyond a full batch. The number of bytes consumed is therefore the
+/// file position after the batch's last row.
 pub(crate) trait RowDecoder: Send {
-    /// Takes input and returns how many bytes of it: all, unless the batch is full.
+    /// Consumes input and returns the number of bytes consumed: all, unless the batch is full.
     fn push(&mut self, input: &[u8]) -> usize;
 
-    /// Learns that the input has ended.
+    /// Signals the end of the input.
     fn finish(&mut self);
 
-    /// Tells whether the batch is full.
+    /// Returns whether the batch is full.
     fn is_full(&self) -> bool;
 
     /// Returns the 1-based line on which the next row begins.
     fn line(&self) -> u64;
 
-    /// Tells whether it has taken a part of a record, so that the batch cannot be taken yet.
+    /// Returns whether a record is incomplete, in which case the batch cannot be taken yet.
     fn is_inside_record(&self) -> bool;
 
-    /// Returns the record that is being read if it has passed a limit. Its end may never come.
+    /// Returns the current record as malformed if it exceeds a limit. Its end may never arrive.
     fn oversized(&self) -> Option<Malformed>;
 
-    /// Decodes the gathered rows.
+    /// Decodes and removes the buffered records.
     fn take(&mut self) -> Result<Decoded>;
 
-    /// Returns an estimate of the bytes that it holds.
+    /// Returns the estimated memory use in bytes.
     fn memory_bytes(&self) -> usize;
 }
 
-/// The rows of a batch, and what became of those that are no rows.
+/// The result of decoding a batch of records.
 #[derive(Debug)]
 pub(crate) struct Decoded {
-    /// The rows that fit.
+    /// The valid rows.
     pub(crate) rows: RecordBatch,
-    /// Those that do not, in their order.
+    /// The malformed records, in file order.
     pub(crate) malformed: Vec<Malformed>,
 }
 
-/// A row that does not fit.
+/// A record that does not match the format or the schema.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Malformed {
     /// The 1-based line on which it begins.

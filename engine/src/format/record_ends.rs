@@ -1,14 +1,13 @@
-//! Where the records of text files end.
+//! Finds record boundaries in text files without parsing the records.
 
 use memchr::{memchr2, memrchr};
 
 use super::CsvStyle;
 
-/// Finds the ends of records in a text that comes in blocks, without taking them apart: as fast as
-/// memory where there are few quotes.
+/// Finds record boundaries in a sequence of blocks. With few quotes it runs at memory speed.
 ///
-/// What it finds are line feeds behind which a record begins. There are none in a file whose lines
-/// end with carriage returns alone.
+/// Only line feeds count as boundaries, so it finds none in a file whose lines end with a carriage
+/// return alone.
 pub(crate) struct RecordEnds {
     /// What can keep a line feed from ending a record; nothing in JSON lines.
     style: Option<Style>,
@@ -37,18 +36,18 @@ enum State {
 }
 
 impl RecordEnds {
-    /// Begins where a record of a CSV file does.
+    /// Starts at the beginning of a CSV record.
     pub(crate) fn csv(style: &CsvStyle) -> Self {
         let CsvStyle { delimiter, quote, escape, .. } = *style;
         Self { style: Some(Style { delimiter, quote, escape }), ..Self::lines() }
     }
 
-    /// Begins with a line; each is a record.
+    /// Starts at the beginning of a line, for formats with one record per line.
     pub(crate) fn lines() -> Self {
         Self { style: None, state: State::Plain, at_begin: true }
     }
 
-    /// Takes the next block and returns where the last record ends that ends in it.
+    /// Scans the next block and returns the offset after the last record that ends in it.
     pub(crate) fn push(&mut self, block: &[u8]) -> Option<usize> {
         let Some(style) = self.style else {
             return memrchr(b'\n', block).map(|end| end + 1);

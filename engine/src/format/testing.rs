@@ -1,4 +1,4 @@
-//! What the tests of formats share: schemas and rows as text.
+//! Test support for formats: schemas, and rows rendered as strings.
 
 use std::sync::Arc;
 

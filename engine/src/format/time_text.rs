@@ -1,4 +1,4 @@
-//! Timestamps as text: `2001-01-01 00:00:00.000`, with more digits only where they say something.
+//! Formats timestamps as `2001-01-01 00:00:00.000`, with 6 or 9 fractional digits if needed.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use arrow::error::ArrowError;
 use chrono::{DateTime, Datelike, NaiveDateTime, Timelike};
 
-/// Writes a column of timestamps as text and leaves others as they are.
+/// Formats a timestamp column as strings. Other columns are returned unchanged.
 pub(crate) fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     let DataType::Timestamp(unit, zone) = column.data_type() else {
         return Ok(Arc::clone(column));
@@ -29,7 +29,7 @@ pub(super) fn per_second(unit: TimeUnit) -> i64 {
     }
 }
 
-/// Writes the timestamps of a type.
+/// Formats the timestamps of one type.
 #[derive(Debug)]
 pub(crate) struct TimestampFormatter {
     unit: TimeUnit,
@@ -43,14 +43,14 @@ pub(crate) struct TimestampFormatter {
 }
 
 impl TimestampFormatter {
-    /// Makes a writer of times with milliseconds, and with more digits only where they say
-    /// something; those with a time zone end in `Z`.
+    /// Creates a formatter that writes at least three fractional digits, and a final `Z` if
+    /// `zoned`.
     pub(crate) fn new(unit: TimeUnit, zoned: bool) -> Self {
         let (second, second_text) = Default::default();
         Self { unit, per_second: per_second(unit), zoned, digits_min: 3, second, second_text }
     }
 
-    /// Writes at least so many digits of a second: 3, 6 or 9.
+    /// Sets the minimum number of fractional digits: 3, 6 or 9.
     pub(crate) fn with_digits_min(self, digits_min: u32) -> Self {
         Self { digits_min, ..self }
     }

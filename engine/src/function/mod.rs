@@ -1,4 +1,14 @@
-//! Functions by name: DataFusion's, and those of Flink's that it lacks.
+//! The SQL functions: DataFusion's, plus additions and corrections. [`Registry`] finds them by
+//! name.
+//!
+//! - `scalar`, `aggregate` and `window`: functions that Rainstorm implements, by kind.
+//! - `internal`: functions that the planner inserts and users do not call.
+//! - `overrides`: corrections of DataFusion's functions.
+//! - `udf`: building blocks for scalar functions.
+//!
+//! To add a scalar function, define it with `udf::SimpleUdf` in a module of `scalar`, and list that
+//! module in [`functions`]. A new SQL function also needs an entry in `docs/sql/functions.txt`; a
+//! test checks it.
 
 mod aggregate;
 mod internal;
@@ -67,13 +77,13 @@ pub use scalar::interval_arithmetic::interval_times;
 pub(crate) use window::frame_fallback::FramedCall;
 pub use window::session::session_parts;
 
-/// Returns the aggregate functions that stand in for DataFusion's.
+/// Returns the aggregate functions that replace DataFusion's of the same name.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
     [sum::functions(), average::functions(), patched_aggregates::functions()].concat()
 }
 
-/// Returns the functions that are added to DataFusion's.
+/// Returns the scalar functions that are added to DataFusion's or replace them.
 #[must_use]
 pub fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     let mut functions = current_time::functions(clock);

@@ -1,4 +1,4 @@
-//! Values inside of rows, arrays and maps.
+//! Transforms the leaf values of rows, arrays and maps.
 
 use std::sync::Arc;
 
@@ -6,11 +6,11 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, MapArray, StructArray};
 use arrow::datatypes::{DataType, Fields};
 use arrow::error::ArrowError;
 
-/// Makes values those of another type: rows, arrays and maps are made of what is in them, rows by
-/// position, and `simple` makes all else.
+/// Converts an array to the type `to`. Rows (by field position), arrays and maps are rebuilt around
+/// their converted children, and `simple` converts all other values.
 ///
 /// # Errors
-/// Those of `simple`, and values that the type does not have.
+/// `simple` fails, or the result is not valid for `to`.
 pub(super) fn map_leaves(
     array: &ArrayRef,
     to: &DataType,

@@ -1,15 +1,15 @@
-//! Patterns and expressions that are compiled once while they are in use.
+//! A small LRU cache of compiled patterns and expressions.
 
 use std::rc::Rc;
 
 use datafusion::error::Result;
 
-/// What was made of texts lately: those that are literals of the queries that run, mostly. The one
-/// that was used longest ago is the first.
+/// Compiled values by their source string, least recently used first. Most are literals of running
+/// queries.
 #[derive(Debug)]
 pub(super) struct PatternCache<T>(Vec<(String, Rc<T>)>);
 
-/// How many are kept, of each kind and by each thread.
+/// The number of entries in each cache. There is one cache per kind of pattern and thread.
 const CAPACITY: usize = 32;
 
 impl<T> PatternCache<T> {
@@ -17,10 +17,10 @@ impl<T> PatternCache<T> {
         Self(Vec::new())
     }
 
-    /// Returns what a text stands for.
+    /// Returns the compiled form of `text`, and calls `make` on a miss.
     ///
     /// # Errors
-    /// Those of `make`, which is called where the text is not known.
+    /// `make` fails.
     pub(super) fn get(
         &mut self,
         text: &str,

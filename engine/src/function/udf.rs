@@ -1,4 +1,5 @@
-//! What the scalar functions have in common.
+//! Building blocks for scalar functions: a simple way to define one, a way to wrap one of
+//! DataFusion's, and readers for arguments.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -15,32 +16,32 @@ use datafusion::logical_expr::{
 
 use super::with_size_limit;
 
-/// Computes a function's results, as many as there are rows.
+/// Computes one result per row.
 pub(super) type Body = fn(&ScalarFunctionArgs) -> Result<ArrayRef>;
 
-/// Refuses a text that an argument cannot be in any row, such as a pattern with a mistake in it,
-/// beside arguments of these types.
+/// Validates a string literal, such as a pattern, at planning time. It also receives the fields of
+/// all arguments.
 pub(super) type Check = fn(&str, &[FieldRef]) -> Result<()>;
 
-/// What a function returns, by the types of its arguments.
+/// Derives the return type from the argument types.
 pub(super) type Returns = fn(&[DataType]) -> DataType;
 
-/// A function that depends on nothing but its arguments.
+/// A deterministic scalar function, defined by its signatures and a [`Body`].
 #[derive(Debug)]
 pub(super) struct SimpleUdf {
     name: &'static str,
     signature: Signature,
-    /// The lists of types that it takes, where nothing else is made one of them.
+    /// The accepted argument types, if DataFusion's implicit coercion is turned off.
     strict: Option<Vec<Vec<DataType>>>,
     returns: Returns,
     body: Body,
-    /// The argument whose text is looked at when the query is planned, where it is a literal.
+    /// The argument to validate at planning time if it is a literal.
     checked: Option<(usize, Check)>,
 }
 
 impl SimpleUdf {
-    /// Makes a function that takes arguments of any of these lists of types, and what DataFusion
-    /// makes one of them.
+    /// Defines a function that accepts the signatures in `takes`, with DataFusion's implicit
+    /// coercion.
     pub(super) fn new(
         name: &'static str,
         takes: &[&[DataType]],
@@ -51,8 +52,8 @@ impl SimpleUdf {
         Self { name, signature, strict: None, returns, body, checked: None }
     }
 
-    /// Makes a function that takes arguments of any of these lists of types and no others: texts
-    /// of any kind, whole numbers of any width, and decimals of any scale, each as one.
+    /// Defines a function that accepts only the signatures in `takes`. All string types count as
+    /// one type, as do all integer widths and all decimal scales.
     pub(super) fn strict(
         name: &'static str,
         takes: &[&[DataType]],
@@ -64,18 +65,19 @@ impl SimpleUdf {
         Self { name, signature, strict, returns, body, checked: None }
     }
 
-    /// Looks at an argument that is wrong for all rows where it is a wrong literal.
+    /// Validates an argument at planning time if it is a literal.
     pub(super) fn checking(self, argument: usize, check: Check) -> Self {
         Self { checked: Some((argument, check)), ..self }
     }
 
-    /// Makes it one of DataFusion's functions.
+    /// Converts the definition into a DataFusion function.
     pub(super) fn udf(self) -> Arc<ScalarUDF> {
         Arc::new(ScalarUDF::from(self))
     }
 }
 
-/// Gives arguments the types of a list of them, where they fit it.
+/// Returns the coerced argument types if `found` matches `wanted` by the rules of
+/// [`SimpleUdf::strict`].
 pub(super) fn coerce_strictly(found: &[DataType], wanted: &[DataType]) -> Option<Vec<DataType>> {
     let fit = |(found, wanted): (&DataType, &DataType)| {
         let same = match wanted {
@@ -147,10 +149,10 @@ impl ScalarUDFImpl for SimpleUdf {
     }
 }
 
-/// Calls a function, which may get other arguments or not be asked at all.
+/// Replaces the invocation of a function. It may change the arguments or not call the function.
 pub(super) type Call = fn(&ScalarUDF, ScalarFunctionArgs) -> Result<ColumnarValue>;
 
-/// Makes a function that is another one but for how it is called.
+/// Wraps a function so that `call` handles its invocations. Its name and types stay the same.
 pub(super) fn with_invoke(call: Call, inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     Arc::new(ScalarUDF::from(Wrapped { inner, call }))
 }
@@ -221,10 +223,10 @@ impl ScalarUDFImpl for Wrapped {
     }
 }
 
-/// An argument of texts.
+/// A string argument.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Strings<'a> {
-    /// The same in every row.
+    /// One value for all rows.
     Scalar(Option<&'a str>),
     /// One per row.
     Array(&'a StringViewArray),
@@ -251,7 +253,7 @@ impl<'a> Strings<'a> {
         }
     }
 
-    /// Returns a row's text, or `None` where it is null.
+    /// Returns the string of a row, or `None` for NULL.
     pub(super) fn get(self, row: usize) -> Option<&'a str> {
         match self {
             Self::Scalar(text) => text,
@@ -260,10 +262,10 @@ impl<'a> Strings<'a> {
     }
 }
 
-/// An argument of whole numbers.
+/// An integer argument.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Integers<'a> {
-    /// The same in every row.
+    /// One value for all rows.
     Scalar(Option<i64>),
     /// One per row.
     Array(&'a Int64Array),
@@ -286,7 +288,7 @@ impl<'a> Integers<'a> {
         }
     }
 
-    /// Returns a row's number, or `None` where it is null.
+    /// Returns the integer of a row, or `None` for NULL.
     pub(super) fn get(self, row: usize) -> Option<i64> {
         match self {
             Self::Scalar(number) => number,

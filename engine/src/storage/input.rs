@@ -1,4 +1,4 @@
-//! What comes only once: the standard input of this process, and pipes.
+//! Inputs that can be read only once: the standard input of this process, and pipes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,12 +16,12 @@ const BLOCK_BYTES: usize = 64 << 10;
 /// How many blocks are read before they are asked for.
 const BLOCKS_AHEAD: usize = 4;
 
-/// What this process has inherited and somebody has read: the next one would find no rows.
+/// The inherited inputs that have been read. A second reader would find them empty.
 static TAKEN: Mutex<BTreeSet<Input>> = Mutex::new(BTreeSet::new());
 
 type Blocks = mpsc::Sender<io::Result<Bytes>>;
 
-/// Bytes that cannot be read again.
+/// A byte stream that cannot be replayed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Input {
     Standard,
@@ -29,7 +29,7 @@ pub(crate) enum Input {
 }
 
 impl Input {
-    /// Returns what a path of this machine names, unless that is a file, a directory or nothing.
+    /// Returns the input at a local path, or `None` if the path is not a pipe or `/dev/stdin`.
     pub(crate) fn at(path: PathBuf) -> Option<Self> {
         if path.as_os_str() == "/dev/stdin" {
             return Some(Self::Standard);
@@ -37,7 +37,7 @@ impl Input {
         pipe::is_at(&path).then_some(Self::Pipe(path))
     }
 
-    /// Tells whether it means something else in each process.
+    /// Returns whether the input is specific to the process that opens it.
     pub(super) fn is_inherited(&self) -> bool {
         match self {
             Self::Standard => true,
@@ -55,7 +55,7 @@ impl fmt::Display for Input {
     }
 }
 
-/// What comes from an input, until it ends.
+/// The blocks of an input, up to its end.
 #[derive(Debug)]
 pub(crate) struct InputBlocks {
     pub(crate) input: Input,
@@ -63,10 +63,10 @@ pub(crate) struct InputBlocks {
 }
 
 impl InputBlocks {
-    /// Begins to read.
+    /// Starts reading.
     ///
     /// # Errors
-    /// `Invalid` where somebody else has its bytes; `Io`.
+    /// `Invalid` if the input already has a reader, and `Io` if it cannot be opened.
     pub(super) fn take(input: &Input) -> Result<Self> {
         let taken = |how: &str| {
             Error::Invalid(format!(
@@ -90,7 +90,7 @@ impl InputBlocks {
         }
     }
 
-    /// Returns the next block, or `None` at the end. Dropping the future loses nothing.
+    /// Returns the next block, or `None` at the end. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
         let block = self.blocks.recv().await.transpose();
         block.map_err(|error| Error::io(format!("read the {}", self.input), error))

@@ -1,4 +1,4 @@
-//! Lists directories of plain files, with one look at each.
+//! Lists local directories of regular files with one `stat` call per file.
 
 use std::fs::{self, Metadata};
 use std::io::ErrorKind::{NotADirectory, NotFound};
@@ -7,11 +7,11 @@ use std::path::Path as FilePath;
 use object_store::ObjectMeta;
 use object_store::path::Path;
 
-/// Lists the files below a directory of a store, whose path in it is `path`. Returns `None` where
-/// something is among them that `object_store` has rules for: links, pipes, unusual names.
+/// Lists the files below `directory`, whose path in the store is `path`. Returns `None` if an entry
+/// needs `object_store`'s special handling: a link, a pipe or an unusual name.
 ///
 /// # Errors
-/// What the operating system says; what is not there, or is no directory, has no files below it.
+/// An I/O error. A path that is missing or is not a directory gives an empty list.
 pub(super) fn plain_files(
     directory: &FilePath,
     path: &Path,

@@ -1,4 +1,4 @@
-//! A directory of this machine as an object store.
+//! An object store in a local directory.
 
 use std::fmt;
 use std::fs::{self, File, Metadata};
@@ -29,11 +29,11 @@ use super::special;
 /// What errors name the store.
 const NAME: &str = "local";
 
-/// `object_store`'s local file system, with what it lacks: a put may depend on the etag of what
-/// is there, and what has been acknowledged is on the disk, directories included.
+/// `object_store`'s local file system, plus conditional updates by etag and durability: an
+/// acknowledged write is synced to disk, including its directory.
 ///
-/// Conditional updates are safe among the users of one `LocalStore`; several processes on one
-/// directory need a lock above it.
+/// Conditional updates are atomic only among the users of one `LocalStore`. Several processes that
+/// share a directory need their own lock.
 #[derive(Debug, Clone)]
 pub struct LocalStore {
     files: Arc<LocalFileSystem>,
@@ -51,10 +51,10 @@ struct Order {
 }
 
 impl LocalStore {
-    /// Opens a directory, making it where it is missing.
+    /// Opens a directory, and creates it if it is missing.
     ///
     /// # Errors
-    /// `Io` or `Storage` where it cannot be made or opened.
+    /// `Io` or `Storage` if it cannot be created or opened.
     pub fn open(base: &FilePath) -> crate::Result<Self> {
         let context = || format!("open the directory '{}'", base.display());
         fs::create_dir_all(base).map_err(|error| crate::Error::io(context(), error))?;
@@ -87,7 +87,7 @@ impl LocalStore {
         blocking(move || make_directory_of(&path)).await
     }
 
-    /// Makes what is at these paths, and that it is there, outlive a crash.
+    /// Syncs the files at these paths and their directory entries.
     async fn sync(&self, paths: &[&Path]) -> Result<()> {
         let paths = paths.iter().map(|path| self.files.path_to_filesystem(path));
         let paths = paths.collect::<Result<Vec<_>>>()?;
@@ -325,8 +325,8 @@ impl ObjectStore for LocalStore {
         self.files.delete_stream(locations)
     }
 
-    /// Lists pipes and the like too, whose readers find out what they are: who left them out would
-    /// read less than there is.
+    /// Also lists pipes and other special files, so that reading them fails instead of silently
+    /// skipping data.
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         let directory = match prefix.filter(|prefix| !prefix.is_root()) {
             None => self.base.clone(),

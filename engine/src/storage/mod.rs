@@ -1,4 +1,5 @@
-//! Where files are: object stores by URL scheme.
+//! Access to object stores by URL scheme, and to the other inputs of connectors: standard input,
+//! pipes and system tables.
 
 pub(crate) mod data_directory;
 mod input;
@@ -22,58 +23,58 @@ pub use system::{SystemRows, SystemScan, SystemTables};
 
 use crate::{Error, Result};
 
-/// Finds the object store of a URL. Cheap to clone.
+/// Maps URL schemes to object stores. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Storage {
     stores: Arc<BTreeMap<String, Arc<dyn ObjectStore>>>,
     /// Whether queries may read the standard input of this process.
     has_input: bool,
-    /// What the system around the engine knows of itself.
+    /// The provider of system tables.
     system: Option<Arc<dyn SystemTables>>,
 }
 
 impl Storage {
-    /// Makes a storage of stores by scheme, as in `sdfs` or `file`.
+    /// Creates a storage from stores by scheme, such as `sdfs` or `file`.
     #[must_use]
     pub fn new(stores: impl IntoIterator<Item = (String, Arc<dyn ObjectStore>)>) -> Self {
         Self { stores: Arc::new(stores.into_iter().collect()), has_input: false, system: None }
     }
 
-    /// Makes a storage whose `file` scheme is a directory of this machine; `/` gives paths the
-    /// meaning that they have everywhere.
+    /// Creates a storage whose `file` scheme is rooted at the local directory `base`. With `/`,
+    /// paths have their usual meaning.
     ///
     /// # Errors
-    /// `Io` or `Storage` where the directory cannot be made or opened.
+    /// `Io` or `Storage` if the directory cannot be created or opened.
     pub fn local(base: &std::path::Path) -> Result<Self> {
         let store: Arc<dyn ObjectStore> = Arc::new(LocalStore::open(base)?);
         Ok(Self::new([("file".to_owned(), store)]))
     }
 
-    /// Lets a query read the standard input of this process.
+    /// Allows queries to read the standard input of this process.
     #[must_use]
     pub fn with_standard_input(self) -> Self {
         Self { has_input: true, ..self }
     }
 
-    /// Lets queries read tables that the system has of itself.
+    /// Allows queries to read system tables.
     #[must_use]
     pub fn with_system(self, tables: Arc<dyn SystemTables>) -> Self {
         Self { system: Some(tables), ..self }
     }
 
-    /// Returns those tables.
+    /// Returns the provider of system tables.
     ///
     /// # Errors
-    /// `Invalid` where there are none.
+    /// `Invalid` if there is none.
     pub(crate) fn system(&self) -> Result<&Arc<dyn SystemTables>> {
         let none = || Error::Invalid("there are no tables of the system here".to_owned());
         self.system.as_ref().ok_or_else(none)
     }
 
-    /// Begins to read the standard input or a pipe.
+    /// Starts reading the standard input or a pipe.
     ///
     /// # Errors
-    /// `Invalid` where that has been done, or queries run elsewhere.
+    /// `Invalid` if it already has a reader, or if it belongs to a client in another process.
     pub(crate) fn take_input(&self, input: &Input) -> Result<InputBlocks> {
         if self.has_input || !input.is_inherited() {
             return InputBlocks::take(input);
@@ -84,10 +85,10 @@ impl Storage {
         )))
     }
 
-    /// Returns the store of a URL such as `sdfs:///flights/part-0.csv`, and the path in it.
+    /// Splits a URL such as `sdfs:///flights/part-0.csv` into its store and the path in that store.
     ///
     /// # Errors
-    /// `Invalid` where there is no scheme, no store for it, or the path is not one.
+    /// `Invalid` if the scheme is missing or unknown, and `Storage` if the path is malformed.
     pub fn resolve(&self, url: &str) -> Result<(Arc<dyn ObjectStore>, Path)> {
         let (scheme, path) = url
             .split_once("://")

@@ -1,14 +1,15 @@
-//! What lies among files and is none: pipes, sockets, devices. How long they are, which is all that
-//! is read, is not known.
+//! Detects special files (pipes, sockets, devices). Files are read up to their length, and these
+//! have none.
 
 use std::fs::{self, File, FileType};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-/// Says what is at a path where it has a content that is not a file's.
+/// Returns why a path cannot be read as a regular file, or `None` if it can, is a directory or does
+/// not exist.
 ///
 /// # Errors
-/// What the operating system says.
+/// An I/O error.
 pub(super) fn described(path: &Path) -> std::io::Result<Option<String>> {
     let Ok(metadata) = fs::metadata(path) else { return Ok(None) };
     if metadata.is_dir() {
@@ -32,8 +33,8 @@ fn has_content_without_length(path: &Path) -> std::io::Result<bool> {
     Ok(file.read(&mut [0])? > 0 && file.metadata()?.len() == 0)
 }
 
-/// Finds the pipes, sockets and devices below a directory. What cannot be looked at is left to whoever
-/// lists the files.
+/// Finds the pipes, sockets and devices below a directory. Errors are ignored, since the listing of
+/// the regular files reports them.
 pub(super) fn below(directory: &Path) -> Vec<PathBuf> {
     let (mut found, mut open) = (Vec::new(), vec![directory.to_owned()]);
     while let Some(directory) = open.pop() {

@@ -1,4 +1,4 @@
-//! What the system around the engine knows of itself.
+//! The interface through which the cluster provides system tables to the engine.
 
 use std::fmt::Debug;
 
@@ -10,33 +10,34 @@ use futures::stream::BoxStream;
 use crate::Result;
 use crate::time::TimestampMs;
 
-/// Tables that are in no file, such as the lines that have been logged.
+/// Provides tables that are not stored in files, such as the cluster's logs.
 pub trait SystemTables: Debug + Send + Sync {
-    /// Reads a table, with all its columns. It fails with `Invalid` where there is no such table.
+    /// Reads all columns of a table. The stream fails with `Invalid` if the table does not exist.
     fn read(&self, scan: SystemScan) -> BoxStream<'static, Result<SystemRows>>;
 }
 
-/// What is read of a table.
+/// A request to read a system table.
 #[derive(Debug, Clone)]
 pub struct SystemScan {
     /// The table's name.
     pub table: String,
-    /// Comparisons of columns with constants. Rows that fail one, with each of its constants, need not be read.
+    /// Pushed-down predicates as column, operator and constants. A row may be skipped if, for some
+    /// predicate, the comparison is false for all constants.
     pub comparisons: Vec<(String, Operator, Vec<ScalarValue>)>,
-    /// `None` for the table as it is now. Else it is followed for ever from this position on, the first of
-    /// which is empty.
+    /// `None` to read a snapshot. Otherwise the position from which to follow the table
+    /// indefinitely. The initial position is the empty string.
     pub follows: Option<String>,
 }
 
-/// Some rows of a table.
+/// A batch of a system table.
 #[derive(Debug)]
 pub struct SystemRows {
     /// The rows.
     pub rows: RecordBatch,
-    /// The position behind them, where the table is followed.
+    /// The position after these rows, if the table is followed.
     pub position: Option<String>,
-    /// The time up to which all rows have come, where it is followed and that is known.
+    /// The watermark after these rows, if the table is followed and it is known.
     pub watermark: Option<TimestampMs>,
-    /// How many rows before them were left out for being damaged.
+    /// The number of corrupt rows that were skipped before these.
     pub skipped: u64,
 }

@@ -1,8 +1,8 @@
-//! Words that mean nothing to people who write SQL.
+//! Detects messages that expose DataFusion or Arrow internals.
 
 use tracing::debug;
 
-/// Words of those who program with DataFusion and Arrow, each by itself.
+/// Words that mark a message as jargon.
 const WORDS: &[&str] = &[
     "Accumulator",
     "Arrow",
@@ -55,7 +55,7 @@ const WORDS: &[&str] = &[
     "usize",
 ];
 
-/// Tells whether a message is one for programmers.
+/// Returns whether a message contains internal terms of DataFusion or Arrow.
 #[must_use]
 pub fn has_jargon(message: &str) -> bool {
     let is_of_name = |c: char| c.is_alphanumeric() || c == '_';
@@ -64,7 +64,8 @@ pub fn has_jargon(message: &str) -> bool {
         || message.split(|c: char| !is_of_name(c)).any(|word| WORDS.contains(&word))
 }
 
-/// Returns a message, or what is said instead of one for programmers, who find theirs in the log.
+/// Returns `message`, or `instead` if it contains jargon. The replaced message is logged at debug
+/// level.
 #[must_use]
 pub fn unless_jargon(message: String, instead: &str) -> String {
     if !has_jargon(&message) {

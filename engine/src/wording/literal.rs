@@ -1,4 +1,4 @@
-//! How constants are written.
+//! Formats constants as SQL literals.
 
 use arrow::array::types::IntervalMonthDayNano;
 use arrow::datatypes::{DataType, IntervalUnit};
@@ -9,7 +9,7 @@ use super::describe_ms;
 /// Longer strings are not written out. REPEAT can generate constants of many megabytes.
 const WRITTEN_BYTES_MAX: usize = 64 << 10;
 
-/// Writes a constant as SQL does, where that is not how DataFusion writes it.
+/// Formats a constant as SQL. Returns `None` if DataFusion's own formatting is suitable.
 pub(super) fn value_sql(value: &ScalarValue) -> Option<String> {
     if value.is_null() {
         return None;
@@ -59,8 +59,8 @@ fn interval_text(interval: IntervalMonthDayNano) -> String {
     parts.join(" ")
 }
 
-/// Writes a constant as SQL does that DataFusion has written with its type, as
-/// `DurationMillisecond("5000")`: the type's name and what stands in the parentheses.
+/// Reformats a constant that DataFusion printed with its type, such as
+/// `DurationMillisecond("5000")`. `inside` is the part in parentheses.
 pub(super) fn written_sql(type_name: &str, inside: &str) -> Option<String> {
     let plain = inside.trim_matches('"');
     let number = || plain.parse::<i64>().ok();

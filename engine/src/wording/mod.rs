@@ -1,4 +1,5 @@
-//! How types, expressions and failures are told: in SQL's words, never in Arrow's or DataFusion's.
+//! Renders types, expressions and errors in SQL terms, so that users never see the names that Arrow
+//! and DataFusion use.
 
 mod causes;
 pub(crate) mod function_names;
@@ -28,8 +29,8 @@ use self::function_names::{
 pub use self::jargon::{has_jargon, unless_jargon};
 pub use self::{has_jargon as is_foreign, unless_jargon as in_plain_words};
 
-/// Returns a type as SQL writes it, such as `ROW<a BIGINT, b STRING NOT NULL>`. Types without a
-/// name in SQL get Arrow's.
+/// Formats a type as SQL, such as `ROW<a BIGINT, b STRING NOT NULL>`. A type without a SQL name
+/// gets its Arrow name.
 #[must_use]
 pub fn type_sql(data_type: &DataType) -> String {
     match data_type {
@@ -86,14 +87,14 @@ fn digits(unit: TimeUnit) -> u8 {
     }
 }
 
-/// Returns a name in backquotes.
+/// Quotes an identifier with backticks.
 #[must_use]
 pub fn identifier_sql(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// Writes an expression as people would: columns by their names, fields with dots, texts in
-/// quotes, types as SQL has them.
+/// Formats an expression as SQL: columns by name, nested fields with dots, and internal functions
+/// as the syntax that they stand for.
 #[must_use]
 pub fn expression_sql(expr: &Arc<dyn PhysicalExpr>) -> String {
     if let Some(column) = expr.downcast_ref::<Column>() {
@@ -115,7 +116,7 @@ pub fn expression_sql(expr: &Arc<dyn PhysicalExpr>) -> String {
     fmt_sql(expr.as_ref()).to_string()
 }
 
-/// Writes an expression without the casts that give numbers a wider type: nobody wrote most of them.
+/// Formats an expression without widening numeric casts, most of which are implicit.
 #[must_use]
 pub fn written_sql(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> String {
     let widens = |cast: &CastExpr| {
@@ -131,7 +132,7 @@ pub fn written_sql(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> String {
     expression_sql(&written.map_or_else(|_| Arc::clone(expr), |written| written.data))
 }
 
-/// Tells whether a type of numbers has all those of another one.
+/// Returns whether the numeric type `kind` has at least the integer digits of `other`.
 fn holds_all(kind: &DataType, other: &DataType) -> bool {
     let whole_digits = |kind: &DataType| match kind {
         DataType::Int8 => Some(3),
@@ -205,7 +206,7 @@ fn column_sql(column: &Column) -> Option<String> {
     })
 }
 
-/// Puts arithmetic into brackets, such that it can stand beside an operator.
+/// Parenthesizes formatted arithmetic, so that it can be the operand of another operator.
 #[must_use]
 pub fn operand_sql(written: &str) -> String {
     let (mut depth, mut is_quoted) = (0_usize, false);
@@ -237,8 +238,7 @@ fn field_path(call: &ScalarFunctionExpr) -> Option<String> {
     Some(path)
 }
 
-/// Writes a call of an aggregate function as people would, where its arguments are not columns
-/// that an expression was put into.
+/// Formats an aggregate call as SQL. The arguments are elided if any is a generated column.
 #[must_use]
 pub fn aggregate_sql(function: &str, arguments: &[Arc<dyn PhysicalExpr>]) -> String {
     let is_made = |expr: &Arc<dyn PhysicalExpr>| {
@@ -254,7 +254,7 @@ pub fn aggregate_sql(function: &str, arguments: &[Arc<dyn PhysicalExpr>]) -> Str
     format!("{function}({})", arguments.join(", "))
 }
 
-/// Returns a length of time in its largest whole unit.
+/// Formats a duration in the largest unit that divides it, such as `5 min`.
 #[must_use]
 pub fn describe_ms(ms: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")];
@@ -264,7 +264,7 @@ pub fn describe_ms(ms: i64) -> String {
     }
 }
 
-/// What DataFusion or Arrow failed with, told without the names that they have for things.
+/// A DataFusion or Arrow error that displays in SQL terms.
 #[derive(Debug)]
 pub struct ComputeFailure(pub DataFusionError);
 
@@ -276,7 +276,7 @@ impl fmt::Display for ComputeFailure {
 
 impl std::error::Error for ComputeFailure {}
 
-/// Tells why DataFusion or Arrow refused something.
+/// Returns the message of a DataFusion or Arrow error in SQL terms.
 #[must_use]
 pub fn reason(error: &DataFusionError) -> String {
     unless_jargon(describe_error(error), "an expression cannot be computed")
@@ -324,8 +324,8 @@ fn arrow_reason(error: &ArrowError) -> String {
     }
 }
 
-/// Brings a message into the house's form: lower case, no full stop, no backtrace, no appeal to
-/// report a bug, SQL's types.
+/// Normalizes a library's message: SQL type names, a lower-case start, and no prefix, final period,
+/// backtrace or request for a bug report.
 #[must_use]
 pub fn tidy(message: &str) -> String {
     let message = message.split("\n\nbacktrace:").next().unwrap_or_default();
@@ -345,7 +345,7 @@ pub fn tidy(message: &str) -> String {
     }
 }
 
-/// What DataFusion and Arrow put before their messages to say which part of them speaks.
+/// The prefixes with which DataFusion and Arrow name the failing component.
 const PREFIXES: &[&str] = &[
     "Error during planning: ",
     "Execution error: ",
@@ -359,7 +359,7 @@ const PREFIXES: &[&str] = &[
     "Invalid argument error: ",
 ];
 
-/// Puts SQL's names of types in the place of Arrow's.
+/// Replaces Arrow type names in a message with SQL type names.
 #[must_use]
 pub fn with_sql_types(message: &str) -> String {
     let mut out = String::with_capacity(message.len());

@@ -1,4 +1,4 @@
-//! The operators that people have written, where expressions have something in their place.
+//! Recovers the operators that the user wrote from the expressions that replaced them.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use super::expression_sql;
 use super::function_names::{CHECKED_CHAIN, INTERVAL_TIMES, arithmetic_operator, chain_operator};
 
-/// Writes what stands for operators with them: calls of arithmetic, and the CASE of an AND or OR
-/// that keeps its right side from being evaluated.
+/// Converts a checked arithmetic call, or the CASE that short-circuits an AND or OR, back to
+/// operators.
 pub(super) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
     if let Some(case) = expr.downcast_ref::<CaseExpr>() {
         return logic(case);
@@ -42,8 +42,7 @@ pub(super) fn of_expr(expr: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalEx
     call.args().iter().cloned().reduce(|left, right| between(left, op, right))
 }
 
-/// Puts what stands on the right of an operator into brackets, where it would else be read as if it
-/// stood on the left: `a - (b - c)`.
+/// Parenthesizes a right operand of equal precedence, as in `a - (b - c)`.
 pub(super) fn with_brackets(expr: Arc<dyn PhysicalExpr>) -> Transformed<Arc<dyn PhysicalExpr>> {
     let Some(binary) = expr.downcast_ref::<BinaryExpr>() else { return Transformed::no(expr) };
     let right = of_expr(binary.right()).unwrap_or_else(|| Arc::clone(binary.right()));

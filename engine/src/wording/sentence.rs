@@ -1,19 +1,20 @@
-//! Messages of libraries, taken apart by what is the same in each of their kind.
+//! Matches library messages against patterns with `{}` placeholders, and fills in templates with
+//! the captured parts.
 
 pub use self::Rewrite as Ours;
 use super::with_sql_types;
 
-/// What is said in place of a message.
+/// The replacement for a matched message.
 pub enum Rewrite<T: 'static> {
-    /// Words with holes of theirs: `{0}` with SQL's names of types, `{0r}` as it is, `{0u}` in
-    /// capitals, `{0q}` without quotes around it, `{0c}` the last of names with dots.
+    /// A template. `{0}` is the first capture with SQL type names, `{0r}` the raw capture, `{0u}`
+    /// in upper case, `{0q}` without its quotes, and `{0c}` the last part of a dotted name.
     Words(&'static str),
-    /// Words that depend on what is in the holes. `None` where it is another message after all.
+    /// A function of the captures. It returns `None` to reject the match.
     Made(fn(&[&str]) -> Option<T>),
 }
 
-/// Finds what stands in the holes `{}` of a pattern. What comes before its first words and after its
-/// last ones is left out, unless there is a hole at the end: that takes the rest.
+/// Matches `message` against `pattern` and returns the capture of each `{}`. The pattern may match
+/// anywhere in the message. A `{}` at its end captures the rest.
 #[must_use]
 pub fn holes<'m>(pattern: &str, message: &'m str) -> Option<Vec<&'m str>> {
     let mut pieces = pattern.split("{}");
@@ -30,7 +31,7 @@ pub fn holes<'m>(pattern: &str, message: &'m str) -> Option<Vec<&'m str>> {
     Some(found)
 }
 
-/// Puts what stood in the holes of a message into words.
+/// Fills in a template of [`Rewrite::Words`] with captures.
 #[must_use]
 pub fn filled(words: &str, holes: &[&str]) -> String {
     let mut out = String::with_capacity(words.len());

@@ -1,3 +1,5 @@
+//! Tests of the formatting of types, expressions and errors.
+
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, lit};
 

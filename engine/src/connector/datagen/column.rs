@@ -1,4 +1,4 @@
-//! What is generated for a column, from its type and options.
+//! Derives a column's generator from its type and options.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ const DEFAULT_LENGTH: usize = 100;
 /// The length of arrays and maps unless told otherwise, as in Flink.
 const DEFAULT_ENTRIES: usize = 3;
 
-/// A column and how its values come about.
+/// The generator of one column.
 #[derive(Debug, Clone)]
 pub(super) struct Column {
     name: String,

@@ -1,6 +1,6 @@
-//! The source `datagen`: random or counted values for every column, with the options of Flink's.
+//! The `datagen` source: random or sequential values for every column, with Flink's options.
 //!
-//! Row n is a function of n and the seed, but for times, which are taken from the clock.
+//! Row n depends only on n and the seed, except for dates and times, which come from the clock.
 
 mod column;
 mod options;
@@ -23,9 +23,9 @@ use crate::graph::SourceSpec;
 use crate::time::ClockRef;
 use crate::{Error, Result};
 
-/// The options of the connector beside those of its columns.
+/// The connector's options, other than those of columns.
 pub const OPTIONS: &[&str] = &["rows-per-second", "number-of-rows", "seed"];
-/// What the options of a column begin with, as in `fields.price.min`.
+/// The prefix of column options, as in `fields.price.min`.
 pub const FIELD_OPTIONS_PREFIX: &str = "fields.";
 
 /// Generates the rows of a table.
@@ -40,11 +40,10 @@ pub struct DatagenSource {
 }
 
 impl DatagenSource {
-    /// Makes the source of the columns in `spec.schema`.
+    /// Creates the source for the columns in `spec.schema`.
     ///
     /// # Errors
-    /// `Invalid` where an option is unknown or wrong, or a column has a type that is not
-    /// generated.
+    /// `Invalid` if an option is unknown or invalid, or a column has an unsupported type.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
         Ok(Self::from_spec(spec, context)?)
     }

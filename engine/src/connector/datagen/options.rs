@@ -1,4 +1,4 @@
-//! Reads options and notices those that nobody asks for.
+//! Reads options and tracks which were used, so that the rest can be rejected.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::connector::options::{OptionError, OptionResult, option};
 
-/// The options of a table, and which of them have been asked for.
+/// The options of a table, and the keys that have been read.
 #[derive(Debug)]
 pub(super) struct Options<'a> {
     options: &'a BTreeMap<String, String>,
@@ -48,7 +48,7 @@ impl<'a> Options<'a> {
         })
     }
 
-    /// Complains about the first option that was not asked for.
+    /// Rejects the first option that was never read.
     pub(super) fn finish(self) -> OptionResult<()> {
         let asked = self.asked.into_inner();
         match self.options.keys().find(|key| !asked.contains(*key)) {

@@ -1,3 +1,5 @@
+//! Tests of the `datagen` source.
+
 use std::collections::BTreeSet;
 
 use arrow::array::{Array, AsArray};

@@ -1,4 +1,4 @@
-//! Random values of one column, by row number.
+//! Generates the random values of a column from row numbers.
 
 use std::sync::Arc;
 

@@ -1,7 +1,12 @@
-//! The connector `filesystem`: tables that are files, in any object store.
+//! The `filesystem` connector: tables of files in any object store.
 //!
-//! A table is a file, the files of a directory, or those that match a pattern. A directory that
-//! was written by a job has commits, which say exactly which files are its rows.
+//! A table is one file, the files of a directory, or the files that match a glob pattern. A
+//! directory that a job has written has a commit log, which says exactly which files belong to the
+//! table.
+//!
+//! - `source` reads files, and `watch` discovers new files and appended lines.
+//! - `sink` stages files, and `commit` publishes them.
+//! - `partition` maps rows to `column=value` directories.
 
 mod commit;
 mod options;

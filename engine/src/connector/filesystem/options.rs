@@ -1,4 +1,4 @@
-//! What the options of a filesystem table say.
+//! The options of a `filesystem` table.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use crate::connector::options::{OptionError, OptionResult, OptionSubject, sugges
 use crate::format::{Compression, CsvStyle, Format};
 use crate::storage::Input;
 
-/// The option that makes lines changes, and names the column of their kinds. Plans take care of that: to the
-/// connector it is a column as any.
+/// The option that makes a table a changelog and names the column with the row kinds. The planner
+/// interprets it. To the connector it is an ordinary column.
 pub const CHANGELOG_COLUMN: &str = "changelog.column";
-/// The option that says which changes a changelog has: `all` or `upsert`.
+/// The option that selects the kind of changelog: `all` or `upsert`.
 pub const CHANGELOG_MODE: &str = crate::graph::CHANGELOG_MODE_OPTION;
-/// Columns that no file has and that order all rows of a table: a BIGINT and a STRING for the file, and a BIGINT
-/// within it. Files are in the order of their commits, else of their names, with that of their times before it where
-/// they are monitored.
+/// Virtual columns that order all rows of a table: the file's rank (BIGINT), its name (STRING), and
+/// the position in the file (BIGINT). Files are ranked by commit. Without a commit log they are
+/// ranked by name, or by modification time and then name if the table is monitored.
 pub const ORDER_COLUMNS: [&str; 3] = ["rank of the file", "name of the file", "place in the file"];
 
 /// The options of the connector.
@@ -54,8 +54,7 @@ pub const OPTIONS: &[&str] = &[
     "partition.default-name",
 ];
 
-/// Options of Flink's that its texts carry, with what they say where they are left out, which is all that they
-/// can say here.
+/// Flink options that are accepted only with their default value, which is listed here.
 const FIXED: &[(&str, &str)] = &[
     ("auto-compaction", "false"),
     ("csv.allow-comments", "false"),
@@ -66,24 +65,24 @@ const FIXED: &[(&str, &str)] = &[
 
 const ESCAPE: &str = "csv.escape-character";
 
-/// How often files that grow are looked at, where nothing is said.
+/// The default polling interval of followed files.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// The size of files, in bytes, where nothing is said.
+/// The default target size of written files.
 const FILE_BYTES: u64 = 128 << 20;
 
-/// What happens to rows that do not fit.
+/// How malformed rows are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnError {
     /// The job fails.
     Fail,
-    /// They are counted and left out.
+    /// They are counted and skipped.
     Skip,
 }
 
 /// The path of the standard input.
 const INPUT_PATH: &str = "-";
 
-/// Tells whether a table is the standard input or a pipe, for which it looks at the path.
+/// Returns whether a table is the standard input or a pipe. This inspects the local path.
 #[must_use]
 pub fn is_read_once(options: &BTreeMap<String, String>) -> bool {
     options.get("path").is_some_and(|path| input_at(path).is_some())
@@ -97,33 +96,34 @@ fn input_at(url: &str) -> Option<Input> {
     }
 }
 
-/// Where files are and what is in them.
+/// The parsed options.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Options {
     /// `path`: a URL of a file, a directory or a pattern.
     pub(super) path: String,
     /// `format`.
     pub(super) format: Format,
-    /// `compression`: `None` goes by the file's extension, and writes plain files.
+    /// `compression`. If `None`, it is inferred from the extension when reading, and files are
+    /// written uncompressed.
     pub(super) compression: Option<Compression>,
     /// `on-error`, by default fail.
     pub(super) on_error: OnError,
-    /// `source.monitor-interval`: how often the table is looked at for new files, which makes it
-    /// endless; by default it has the files that are there when a job starts.
+    /// `source.monitor-interval`: how often to poll for new files, which makes the table unbounded.
+    /// By default only the files that exist when the job starts are read.
     pub(super) monitor: Option<Duration>,
-    /// `source.follow`: whether files grow, like logs, and what is appended is read too; then the
-    /// table is looked at once a second unless something else is said.
+    /// `source.follow`: whether data that is appended to files is read too. The polling interval
+    /// then defaults to one second.
     pub(super) follow: bool,
-    /// `sink.rolling-policy.file-size`: a file that has reached this size is followed by another,
-    /// default 128 MB; larger files are fewer, smaller ones can be read by more tasks at once.
+    /// `sink.rolling-policy.file-size`: the size at which a new file is started, 128 MB by default.
+    /// Smaller files are more numerous, but more tasks can read them at once.
     pub(super) file_bytes: u64,
-    /// `sink.rolling-policy.rollover-interval`: a file that was begun so long ago is followed by
-    /// another, by default only after its size and at checkpoints.
+    /// `sink.rolling-policy.rollover-interval`: the age at which a new file is started. By default
+    /// files end only by size and at checkpoints.
     pub(super) rollover: Option<Duration>,
-    /// `sink.partition-commit.…`: what marks a partition, and when.
+    /// `sink.partition-commit.…`: when a partition gets a success file.
     pub(super) commit: Option<PartitionCommit>,
-    /// `csv.header`: whether the first line of a CSV file names its columns; `None`, the default,
-    /// finds out. What is written has a header unless it is false.
+    /// `csv.header`: whether CSV files have a header. `None`, the default, detects it. A header is
+    /// written unless this is false.
     pub(super) csv_header: Option<bool>,
     /// The other `csv.…` options.
     pub(super) csv: CsvStyle,

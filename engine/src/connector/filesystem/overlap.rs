@@ -1,12 +1,12 @@
-//! Whether two tables may have files in common, by what their paths say.
+//! Decides from their paths whether two tables may share files.
 
 use std::collections::BTreeMap;
 
 use super::pattern::Pattern;
 use super::table_root;
 
-/// Tells whether two tables may have files in common: one is in the folder of the other, or
-/// matches its pattern.
+/// Returns whether two tables may share files: one is in the other's directory, or matches its
+/// pattern.
 #[must_use]
 pub fn overlap(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
     let (Some(one), Some(other)) = (one.get("path"), other.get("path")) else { return false };

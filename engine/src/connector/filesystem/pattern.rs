@@ -1,5 +1,5 @@
-//! Patterns of paths: `*` and `?` within a name, `[…]` one of several characters, `**` any number
-//! of folders.
+//! Glob patterns. `*` and `?` match within a name, `[…]` matches one character of a set, and `**`
+//! matches any number of directories.
 
 use super::partition::unescape;
 
@@ -10,8 +10,8 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Splits a path at its first wildcard: the folder before it, and a pattern where there is
-    /// one.
+    /// Splits a path into the directory before its first wildcard and the remaining pattern, if
+    /// any.
     #[must_use]
     pub fn split(path: &str) -> (String, Option<Self>) {
         let segments = path.split('/').collect::<Vec<_>>();
@@ -23,8 +23,7 @@ impl Pattern {
         (segments[..first].join("/"), Some(Self { segments: pattern }))
     }
 
-    /// Puts the characters in place of their codes, as in `%20`; wildcards among them are meant as
-    /// they are.
+    /// Decodes percent escapes such as `%20`. An escaped wildcard matches literally.
     pub(super) fn unescaped(self) -> Self {
         let segment = |segment: String| {
             let codes = [("%2A", "[*]"), ("%3F", "[?]"), ("%5B", "[[]")];
@@ -36,12 +35,12 @@ impl Pattern {
         Self { segments: self.segments.into_iter().map(segment).collect() }
     }
 
-    /// Tells whether a file of this path matches, or one below a folder of this path may.
+    /// Returns whether `path`, or a file below it, may match.
     pub(super) fn reaches(&self, path: &[&str]) -> bool {
         reaches_segments(&self.segments, path)
     }
 
-    /// Tells whether a path, relative to the folder before the pattern, matches.
+    /// Returns whether a path matches. It is relative to the directory before the pattern.
     #[must_use]
     pub fn matches(&self, path: &str) -> bool {
         let segments = path.split('/').collect::<Vec<_>>();

@@ -30,9 +30,9 @@ pub(super) fn is_system_directory(scheme: &str, path: &Path) -> bool {
 
 /// The system data below a table's directory.
 pub(super) enum SystemData {
-    /// That of SDFS, which is known by its paths.
+    /// The system data of SDFS, which is recognized by its paths.
     Sdfs,
-    /// That in these data directories. Each path is empty or ends with a slash.
+    /// The nodes' files in these data directories. Each path is empty or ends with a slash.
     Local(Vec<String>),
 }
 

@@ -1,4 +1,4 @@
-//! Where a table's files are, and which they are.
+//! Resolves a table's path and lists its files.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,14 +19,14 @@ use super::system_data::{SystemData, is_system_data, is_system_directory};
 use crate::storage::Storage;
 use crate::{Error, Result};
 
-/// The scheme of files of the machine.
+/// The URL scheme of local files.
 pub(super) const FILE: &str = "file";
-/// The scheme of files of the cluster.
+/// The URL scheme of the cluster's file system.
 pub(super) const SDFS: &str = "sdfs";
 /// How many files are deleted at once.
 const DELETES_AT_ONCE: usize = 8;
 
-/// The path of a table: a file, a directory or a pattern.
+/// The resolved path of a table (a file, a directory or a pattern), with its store.
 #[derive(Clone)]
 pub(super) struct TableRoot {
     pub(super) store: Arc<dyn ObjectStore>,
@@ -34,7 +34,7 @@ pub(super) struct TableRoot {
     pub(super) path: Path,
     pattern: Option<Pattern>,
     scheme: String,
-    /// As it was written.
+    /// The URL as the user wrote it.
     url: String,
 }
 
@@ -45,8 +45,7 @@ impl fmt::Debug for TableRoot {
 }
 
 impl TableRoot {
-    /// Finds the store of a URL. In those of files `%20` and its like stand for what they do in
-    /// URLs.
+    /// Resolves a URL. Percent escapes such as `%20` are decoded in `file` URLs.
     ///
     /// # Errors
     /// `Invalid` if the URL is malformed or leads into system data.
@@ -76,7 +75,7 @@ impl TableRoot {
         (0..self.path.parts().count()).map(ancestor).collect()
     }
 
-    /// Returns the path as people know it.
+    /// Formats a path for messages.
     pub(super) fn display(&self, path: &Path) -> String {
         match self.scheme.as_str() {
             FILE => format!("/{path}"),
@@ -89,7 +88,8 @@ impl TableRoot {
         &self.url
     }
 
-    /// Tells whether its files may be on other machines. Those of this one are read ahead by the system.
+    /// Returns whether the files may be on other machines. Local files need no prefetching, because
+    /// the operating system reads ahead.
     pub(super) fn is_remote(&self) -> bool {
         self.scheme != FILE
     }
@@ -108,11 +108,11 @@ impl TableRoot {
         }
     }
 
-    /// Lists the table's files: those that its commits name in their order, or all by name where there are no
-    /// commits. Names that begin with `_` or `.` are no part of a table.
+    /// Lists the table's files: in commit order, or by name if there is no commit log. Names that
+    /// begin with `_` or `.` are ignored.
     ///
     /// # Errors
-    /// `Invalid` where there is no file and no commit.
+    /// `Invalid` if there are neither files nor commits.
     pub(super) async fn files(&self) -> Result<Vec<ObjectMeta>> {
         let mut log = CommitLog::default();
         let mut files = self.files_so_far(&mut log).await?;
@@ -125,8 +125,8 @@ impl TableRoot {
         Ok(files)
     }
 
-    /// Lists the table's files, in any order unless they are committed, of which there may be none yet. `log` has the commits
-    /// that were read before and gets those that were not.
+    /// Lists the table's files, which may be none. They are ordered only if there is a commit log.
+    /// `log` caches the commits between calls.
     pub(super) async fn files_so_far(&self, log: &mut CommitLog) -> Result<Vec<ObjectMeta>> {
         // A table that is overwritten meanwhile may lose files between two looks at it.
         const ATTEMPTS: usize = 4;
@@ -220,7 +220,7 @@ impl TableRoot {
         )
     }
 
-    /// Returns what is known of a file, or `None` where there is none.
+    /// Returns a file's metadata, or `None` if it does not exist.
     pub(super) async fn head(&self, path: &Path) -> Result<Option<ObjectMeta>> {
         if path.is_root() {
             return Ok(None);
@@ -260,8 +260,8 @@ impl TableRoot {
         deletes.try_collect::<()>().await
     }
 
-    /// Returns what a file keeps when it is renamed or grows, where the store knows such a thing;
-    /// else its path.
+    /// Returns an identifier that survives renaming and growth (the inode), or the path if the
+    /// store has none.
     pub(super) fn identity_of(&self, file: &ObjectMeta) -> String {
         let inode = file.e_tag.as_deref().filter(|_| self.scheme == FILE);
         let inode = inode.and_then(|etag| etag.split_once('-')).map(|(inode, _)| inode);
@@ -277,7 +277,7 @@ impl TableRoot {
         Ok(self.beside(path).await?.into_iter().find(is_it))
     }
 
-    /// Lists the files of the directory that a file is in.
+    /// Lists the directory that contains `path`.
     pub(super) async fn beside(&self, path: &Path) -> Result<Vec<ObjectMeta>> {
         let mut names: Vec<_> = path.parts().collect();
         names.pop();
@@ -289,8 +289,8 @@ impl TableRoot {
         Ok(beside.objects)
     }
 
-    /// Reads a part of the file that has this identity, also where it has been renamed since it was
-    /// looked at; `file` then gets its new name and etag. Returns `None` where it is gone.
+    /// Reads a range of the file with this identity, even if it has been renamed, and updates the
+    /// name and etag in `file`. Returns `None` if the file is gone.
     pub(super) async fn read(
         &self,
         file: &mut ObjectMeta,
@@ -349,7 +349,7 @@ impl TableRoot {
     }
 }
 
-/// Takes a URL apart: its scheme, the path before its first wildcard, and what is left of it.
+/// Splits a URL into its scheme, the path before the first wildcard, and the remaining pattern.
 pub(super) fn parts(url: &str) -> (&str, String, Option<Pattern>) {
     let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
     match Pattern::split(rest) {
@@ -360,7 +360,8 @@ pub(super) fn parts(url: &str) -> (&str, String, Option<Pattern>) {
     }
 }
 
-/// Tells whether a file, or a folder that it is in, is no part of the table.
+/// Returns whether any segment of a name begins with `_` or `.`, which excludes the file from the
+/// table.
 pub(super) fn is_hidden(name: &str) -> bool {
     name.split('/').any(|segment| segment.starts_with(['_', '.']))
 }

@@ -1,4 +1,4 @@
-//! A table of files in a directory of its own, for tests.
+//! Test support: a table in a temporary directory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

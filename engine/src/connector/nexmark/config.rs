@@ -1,4 +1,4 @@
-//! What the options of a nexmark table say.
+//! The options of a `nexmark` table.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const DEFAULT_BASE_TIME_MS: TimestampMs = 1_704_067_200_000;
 /// Which events are generated and how fast.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Config {
-    /// `events`: the number of events of all types; without it the source does not end.
+    /// `events`: the total number of events. Without it the source is unbounded.
     pub(super) events: Option<u64>,
     /// `rate`: events per second of event time, default 10,000; higher puts more into a window.
     pub(super) rate: u64,
@@ -34,16 +34,17 @@ pub(super) struct Config {
     pub(super) base_time_ms: TimestampMs,
     /// `seed`: another one gives other values in the same distributions; default 0.
     pub(super) seed: u64,
-    /// `rows-per-second`: events handed out per second of processing time over all splits; by
-    /// default as fast as they are taken.
+    /// `rows-per-second`: the rate limit in processing time, over all splits. By default there is
+    /// none.
     pub(super) rows_per_second: Option<u64>,
-    /// `out-of-order-group-size`: events are handed out shuffled within groups of so many, as in
-    /// Beam's generator; default 1, in their order. A row is late by less than a group's time.
+    /// `out-of-order-group-size`: events are shuffled within groups of this size, as in Beam's
+    /// generator. The default, 1, keeps them in order. A row is late by less than a group's
+    /// duration.
     pub(super) group: u64,
-    /// `stays-open-ms`: how long the source stays open after its last event, for looks at what a
-    /// query has emitted before its input ends; by default it ends at once.
+    /// `stays-open-ms`: how long the source stays open after its last event, to observe what a
+    /// query emits before its input ends. By default it ends at once.
     pub(super) open: Option<Duration>,
-    /// `splits`: into how many parts the events are cut; by default one per subtask.
+    /// `splits`: the number of splits. The default is one per subtask.
     pub(super) splits: Option<usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Filters on `event_type` that the generator enforces by not generating the other events.
+//! Pushdown of filters on `event_type`: events of other types are not generated.
 
 use std::sync::Arc;
 
@@ -69,9 +69,8 @@ fn wanted_kind(filter: &Arc<dyn PhysicalExpr>) -> Option<i64> {
     )
 }
 
-/// Tells whether the source enforces a filter over its columns when it gets it in
-/// [`SourceSpec::filters`](crate::graph::SourceSpec::filters): `event_type = k` for an integer
-/// literal k, either way round.
+/// Returns whether a filter can be pushed down. It must be `event_type = k` or `k = event_type`,
+/// for an integer literal k.
 #[must_use]
 pub fn enforces(filter: &Expr) -> bool {
     let Expr::BinaryExpr(LogicalBinary { left, op: Operator::Eq, right }) = filter else {

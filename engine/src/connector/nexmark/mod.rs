@@ -1,9 +1,9 @@
-//! The source `nexmark`: the events of an online auction, the workload by which streaming SQL
-//! systems are compared (Tucker, Tufte, Papadimos, Maier: NEXMark, 2010; distributions as in
-//! Apache Beam's generator).
+//! The `nexmark` source: the events of an online auction, the standard benchmark of streaming SQL
+//! (Tucker, Tufte, Papadimos and Maier, "NEXMark"). The distributions follow Apache Beam's
+//! generator.
 //!
-//! Event n is a function of n and the seed alone, whatever the splits and the columns that are
-//! read, and every column is generated on its own, straight into Arrow arrays.
+//! Event n depends only on n and the seed, not on the splits or the columns that are read. Each
+//! column is generated independently, directly into Arrow arrays.
 
 mod auction;
 mod bid;
@@ -69,10 +69,10 @@ pub struct NexmarkSource {
 }
 
 impl NexmarkSource {
-    /// Makes the source of the columns in `spec.schema`.
+    /// Creates the source for the columns in `spec.schema`.
     ///
     /// # Errors
-    /// `Invalid` where an option, a column or a pushed-down filter is not one of nexmark's.
+    /// `Invalid` if an option, a column or a pushed-down filter is not supported.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
         Ok(Self::from_spec(spec, context)?)
     }

@@ -1,4 +1,4 @@
-//! Reads a split: the numbers of its events, turned into columns.
+//! Reads a split by generating columns from its event numbers.
 
 use std::ops::Range;
 use std::sync::Arc;

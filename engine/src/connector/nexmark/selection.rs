@@ -1,4 +1,4 @@
-//! Which rows of a batch are of one type, and columns that have values there and nulls elsewhere.
+//! Selects the events of one type in a batch, and builds columns that are NULL in the other rows.
 
 use std::sync::Arc;
 

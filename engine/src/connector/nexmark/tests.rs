@@ -1,3 +1,5 @@
+//! Tests of the `nexmark` source.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The texts of events. All come out of pools that are made once: a row's text is a view into a
-//! pool's one buffer, so that generating a text column copies sixteen bytes a row.
+//! The strings of events. They come from pools that are built once. A row's string is a view into
+//! its pool's buffer, so generating it copies 16 bytes.
 
 use std::sync::{Arc, LazyLock};
 

@@ -1,24 +1,25 @@
-//! The first line of CSV files: whether it names the columns, and what may be wrong with it.
+//! Detects whether the first line of a CSV file is a header, and suggests fixes if it does not
+//! match the table.
 
 use std::collections::BTreeSet;
 
 use super::records::Records;
 use crate::format::{CsvStyle, ExceededLimit, RECORD_BYTES_MAX, bom_length};
 
-/// The first record of a file and what it takes up.
+/// The first record of a file, and its extent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FirstRecord {
-    /// Its fields without blanks around them.
+    /// The fields, trimmed.
     pub(crate) fields: Vec<String>,
-    /// Where the content begins, after a byte order mark, in bytes.
+    /// The byte offset after the byte order mark, if any.
     pub(crate) begin: u64,
-    /// Where the record ends, in bytes.
+    /// The byte offset after the record.
     pub(crate) end: u64,
     /// The line on which it begins.
     pub(crate) line: u64,
     /// The line on which the next record begins.
     pub(crate) next_line: u64,
-    /// The limit that it passes. It has no fields then.
+    /// The limit that the record exceeds. If there is one, `fields` is empty.
     pub(crate) excess: Option<ExceededLimit>,
 }
 
@@ -49,7 +50,8 @@ pub(crate) fn first_record(content: &[u8], ended: bool, style: &CsvStyle) -> Opt
     })
 }
 
-/// Returns the names that the fields of a first line would give. One in other capitals names a column that no other does.
+/// Maps the fields of a header to column names. A field that differs from a column only in case
+/// stands for it, unless another field matches that column exactly.
 pub(crate) fn names(fields: &[String], columns: &[String]) -> Vec<String> {
     let exact: BTreeSet<_> = fields.iter().collect();
     let name = |field: &String| {
@@ -61,16 +63,16 @@ pub(crate) fn names(fields: &[String], columns: &[String]) -> Vec<String> {
     fields.iter().map(name).collect()
 }
 
-/// Tells whether the fields of a first line are names: each of them names one of the table's
-/// columns, or all columns that are not in folders are among them.
+/// Returns whether a first line is a header: every field names a column, or every column of
+/// `in_file` is among the fields.
 pub(crate) fn is_header(fields: &[String], columns: &[String], in_file: &[String]) -> bool {
     let all_named = fields.iter().all(|field| columns.contains(field));
     let names_all = !in_file.is_empty() && in_file.iter().all(|column| fields.contains(column));
     !fields.is_empty() && (all_named || names_all)
 }
 
-/// Says what a first line that does not fit may be: one with another delimiter or, where it was
-/// taken for data, a header, and the other way around.
+/// Suggests why a first line does not match the table: a different delimiter, a header that was
+/// read as data, or the reverse.
 pub(crate) fn hint(
     fields: &[String],
     columns: &[String],

@@ -1,7 +1,7 @@
-//! CSV to columns.
+//! Decodes CSV into columns.
 //!
-//! Records are cut into fields; only the fields of wanted columns are parsed, column
-//! by column, straight from the gathered bytes.
+//! Records are split into fields first. Only the requested columns are parsed, one column at a
+//! time, directly from the buffer.
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ pub(crate) struct CsvDecoder {
 }
 
 impl CsvDecoder {
-    /// Makes one for the columns in `schema`, which are looked up by their names in `names`; the
-    /// next record begins on `line`.
+    /// Creates a decoder for the columns of `schema`, which are looked up in `names`. The next
+    /// record begins on `line`.
     pub(crate) fn new(
         style: &CsvStyle,
         names: &[String],

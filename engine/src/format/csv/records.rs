@@ -1,4 +1,4 @@
-//! The records of CSV files.
+//! Splits CSV input into records and fields.
 
 use std::ops::Range;
 
@@ -8,10 +8,10 @@ use crate::format::limits::{ExceededLimit, RECORD_BYTES_MAX, RECORD_FIELDS_MAX};
 /// What a field adds to the size of a batch besides its text, so that empty fields fill it too.
 const FIELD_BYTES: usize = 4;
 
-/// Records cut into fields, one after the other in one buffer.
+/// Records split into fields, stored consecutively in one buffer.
 ///
-/// A quote counts only where a field begins with it. Inside of quotes it is doubled or escaped, and
-/// after the one that closes them their field ends.
+/// A quote is special only at the start of a field. Inside a quoted field it is doubled or escaped,
+/// and the field must end after the closing quote.
 pub(crate) struct Records {
     quote: u8,
     delimiter: u8,
@@ -31,20 +31,20 @@ pub(crate) struct Records {
     record: (usize, usize),
     /// Whether the field that is being read is in quotes.
     quoted: bool,
-    /// What is wrong with the record that was read last.
+    /// Why the last record is malformed, if it is.
     pub(crate) flaw: Option<String>,
-    /// The limit that this record has passed. Such a record is not kept while it is read.
+    /// The limit that the current record exceeds. The data of such a record is discarded.
     pub(crate) excess: Option<ExceededLimit>,
-    /// Whether a carriage return has ended a line, to which a line feed may still belong.
+    /// Whether the last line ended with a carriage return, which a line feed may still follow.
     pub(crate) after_return: bool,
     pub(crate) line: u64,
 }
 
-/// Where a field ends in the buffer; it begins where the one before ends.
+/// The end of a field in the buffer. The field begins where the previous one ends.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FieldPlace {
     end: usize,
-    /// Whether it was in quotes, so that it is text and never null.
+    /// Whether the field was quoted. A quoted string is never NULL.
     pub(crate) quoted: bool,
 }
 
@@ -114,7 +114,7 @@ impl Records {
         bytes + fields * FIELD_BYTES
     }
 
-    /// Takes input until there are `limit` records and returns how much of it.
+    /// Consumes input until there are `limit` records, and returns the number of bytes consumed.
     pub(crate) fn push(&mut self, input: &[u8], limit: usize) -> usize {
         let mut at = 0;
         while at < input.len() && (self.count() < limit || self.after_return) {

@@ -1,8 +1,8 @@
-//! Rows to CSV.
+//! Encodes rows as CSV.
 //!
-//! Values are written straight into the file's bytes, the frequent types without Arrow's display
-//! machinery. What has to be told from null or from structure is quoted: an empty text is `""`
-//! where nothing stands for null.
+//! Values are written directly into the output, and common types bypass Arrow's formatter. A value
+//! is quoted if it contains a special character or equals the null literal, so by default an empty
+//! string is written as `""`.
 
 use std::io::Write;
 
@@ -16,11 +16,11 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 use crate::format::CsvStyle;
 use crate::format::time_text::TimestampFormatter;
 
-/// Appends rows to `text`, after their names where `header` is set. Columns are of the types that
-/// are written as one field.
+/// Appends rows to `text`, after a header line if `header` is set. All columns must have scalar
+/// types.
 ///
 /// # Errors
-/// A timestamp that is in no year of the calendar.
+/// A timestamp is outside the range of the calendar.
 pub fn write_csv(
     rows: &RecordBatch,
     style: &CsvStyle,

@@ -1,6 +1,7 @@
-//! JSON lines of the usual kind, read in one pass: only the values of wanted keys are looked at again.
+//! A single-pass fast path for flat JSON objects. Only the values of requested keys are parsed.
 //!
-//! Arrow's reader copies every token first. It stays the judge: whatever is unusual or wrong here is left to it.
+//! Arrow's reader, which copies every token first, remains the reference: unusual or invalid input
+//! falls back to it.
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::format::field::parse_column;
 /// Objects and arrays within each other that are passed over.
 const DEPTH_MAX: usize = 32;
 
-/// Decodes lines that end at these places; `None` where columns are nested, wanted texts have escapes, or anything
-/// does not fit.
+/// Decodes the lines that end at the offsets `ends`. Returns `None` if a column is nested, a
+/// requested string has escapes, or a value is invalid.
 pub(crate) fn decode(
     schema: &SchemaRef,
     text: &[u8],

@@ -1,4 +1,4 @@
-//! JSON lines to columns.
+//! Decodes JSON Lines into columns.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -22,14 +22,13 @@ use crate::format::{Decoded, Malformed, RowDecoder};
 use crate::wording::{tidy, with_sql_types};
 use crate::{Error, Result};
 
-/// Decodes a file of one JSON object a line. Keys that no column has are ignored, columns that
-/// have no key are null. Numbers and booleans in text columns are taken as text.
+/// Decodes a file with one JSON object per line. Unknown keys are ignored, and missing keys are
+/// NULL. Numbers and booleans in string columns are read as strings.
 pub(crate) struct JsonDecoder {
     schema: SchemaRef,
-    /// What is decoded: the schema with decimals, whole numbers and bytes as text, of which the
-    /// first are then rounded as elsewhere, the second refused where they are not whole and the last
-    /// are base64; or a column that nobody looks at where it has none, so that rows are still
-    /// checked and counted.
+    /// The schema that Arrow decodes. Decimals, integers and bytes are strings in it, so that
+    /// decimals can be rounded, fractional integers rejected and base64 decoded afterwards. An
+    /// empty schema gets a placeholder column, so that rows are still validated and counted.
     decoded: SchemaRef,
     has_maps: bool,
     lines: Vec<u8>,

@@ -1,5 +1,5 @@
-//! Values that JSON has no form of its own for, as in Flink: BYTES are base64 (RFC 4648, section 4),
-//! times and numbers that are not finite are texts.
+//! Encodes values that JSON has no type for, as Flink does. BYTES are base64 (RFC 4648, section 4).
+//! Timestamps and non-finite numbers are strings.
 
 use std::sync::{Arc, LazyLock};
 
@@ -14,8 +14,8 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::format::time_text::column_as_text;
 
-/// Makes arrow's writer of JSON write such values, also within rows and arrays. Of itself it writes
-/// binaries in hexadecimal digits, and null for numbers that are not finite.
+/// Makes Arrow's JSON writer use these encodings, also in nested values. By default it writes
+/// binary as hexadecimal and non-finite numbers as null.
 #[derive(Debug)]
 pub(crate) struct JsonValues;
 
@@ -112,10 +112,10 @@ impl Encoder for Numbers<'_> {
     }
 }
 
-/// Reads binaries from texts.
+/// Decodes base64 strings.
 ///
 /// # Errors
-/// The first text that is not base64.
+/// The first string that is not valid base64.
 pub(crate) fn bytes_of(texts: &StringViewArray) -> Result<ArrayRef, String> {
     let mut bytes = BinaryBuilder::with_capacity(texts.len(), 0);
     for text in texts {

@@ -1,4 +1,4 @@
-//! The columns of Parquet files and those that are wanted of them.
+//! Maps the columns of a Parquet file to the requested columns and types.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use parquet::schema::types::SchemaDescriptor;
 
 use crate::format::time_text::per_second;
 
-/// Returns the schema as it is to be read: strings are decoded as views at once, rather than
-/// copied into them later, and times of twelve bytes (INT96) as `unit`.
+/// Returns the schema to decode with. Strings are decoded directly as views, and INT96 timestamps
+/// in `unit`.
 pub(crate) fn as_read(schema: &Schema, file: &SchemaDescriptor, unit: TimeUnit) -> SchemaRef {
     let mut leaf = 0;
     Arc::new(Schema::new(fields_as_read(schema.fields(), file, unit, &mut leaf)))
@@ -57,8 +57,8 @@ fn field_as_read(
     Arc::new(field.as_ref().clone().with_data_type(data_type))
 }
 
-/// Returns the unit in which times of twelve bytes, whose years have no end, are read for the
-/// wanted columns: the finest that one of them has, at least milliseconds.
+/// Returns the unit in which to decode INT96 timestamps: the finest unit of the requested columns,
+/// and at least milliseconds.
 pub(crate) fn int96_unit(wanted: &Fields) -> TimeUnit {
     let units = wanted.iter().map(|field| match field.data_type() {
         DataType::Timestamp(unit, _) => *unit,
@@ -71,13 +71,13 @@ pub(crate) fn int96_unit(wanted: &Fields) -> TimeUnit {
     units.fold(TimeUnit::Millisecond, |a, b| if per_second(b) > per_second(a) { b } else { a })
 }
 
-/// Tells whether a file has times of twelve bytes among the given leaves.
+/// Returns whether any of these leaf columns is an INT96 timestamp.
 pub(crate) fn has_int96(file: &SchemaDescriptor, leaves: &[usize]) -> bool {
     leaves.iter().any(|leaf| file.column(*leaf).physical_type() == Type::INT96)
 }
 
-/// Tells whether times that were read in nanoseconds are those that were read in seconds: the
-/// years of nanoseconds end in 2262, and what lies beyond comes around to the other end.
+/// Returns whether timestamps decoded in nanoseconds match those decoded in seconds. Nanoseconds
+/// wrap around after 2262.
 pub(crate) fn are_same_times(
     rows: &RecordBatch,
     seconds: &RecordBatch,
@@ -130,7 +130,7 @@ fn count_leaves(field: &FieldRef) -> usize {
     }
 }
 
-/// Makes columns have the names and types that are wanted.
+/// Selects columns by name and casts them to the requested types.
 pub(crate) fn adapt_fields(
     columns: &[ArrayRef],
     found: &Fields,

@@ -1,4 +1,4 @@
-//! Fetches the bytes of a Parquet file, those of the next row group while one is decoded.
+//! Fetches the bytes of a Parquet file, and prefetches the next row group while one is decoded.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,7 +22,7 @@ pub(crate) type Request = Vec<Range<u64>>;
 
 type Fetch = AbortOnDropHandle<Result<Vec<Bytes>>>;
 
-/// Reads ranges of a file's bytes. Clones share what is read ahead.
+/// Reads byte ranges of a file. Clones share prefetched data.
 #[derive(Clone)]
 pub(crate) struct ParquetBytes {
     store: Arc<dyn ObjectStore>,
@@ -45,7 +45,7 @@ impl ParquetBytes {
         Self { store, meta, expected: Arc::default(), ahead: Arc::default() }
     }
 
-    /// Fetches each of these requests as soon as the one before it has come.
+    /// Announces the coming requests. Each is prefetched when the previous one is made.
     pub(crate) fn expect(&mut self, requests: impl Iterator<Item = Request>) {
         self.expected = requests.collect();
     }

@@ -1,4 +1,4 @@
-//! Conditions by which the rows of a Parquet file are chosen while it is decoded.
+//! Filters the rows of a Parquet file during decoding, and tracks the read position.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,20 +15,20 @@ use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use super::columns::adapt_fields;
 use crate::{Error, Result};
 
-/// What rows meet.
+/// A pushed-down predicate.
 #[derive(Debug, Clone)]
 pub(crate) struct Predicate {
-    /// Over the columns of `schema`.
+    /// The expression, over the columns of `schema`.
     pub(crate) expr: Arc<dyn PhysicalExpr>,
-    /// The columns that are looked at, as the table has them; all may be null.
+    /// The columns that the predicate reads, with the table's types and all nullable.
     pub(crate) schema: SchemaRef,
 }
 
 impl Predicate {
-    /// Makes one of an expression over a table's columns, none of which has parts.
+    /// Creates a predicate from an expression over non-nested columns of a table.
     ///
     /// # Errors
-    /// `Compute` where it is about another column.
+    /// `Compute` if the expression refers to an unknown column.
     pub(crate) fn new(expr: Arc<dyn PhysicalExpr>, table_schema: &Schema) -> Result<Self> {
         let columns = collect_columns(&expr);
         let is_read = |name: &str| columns.iter().any(|column| column.name() == name);
@@ -51,10 +51,10 @@ impl Predicate {
     }
 }
 
-/// For each row that was looked at and has not come out, whether it will.
+/// For each evaluated row that the reader has not passed yet, whether it matched.
 type Chosen = Arc<Mutex<VecDeque<BooleanBuffer>>>;
 
-/// Chooses rows by a condition and remembers which.
+/// Evaluates a predicate and records the results for a [`RowCursor`].
 #[derive(Debug, Clone)]
 pub(crate) struct RecordingFilter {
     predicate: Predicate,
@@ -62,12 +62,12 @@ pub(crate) struct RecordingFilter {
 }
 
 impl RecordingFilter {
-    /// Chooses by a condition.
+    /// Creates a filter for a predicate.
     pub(crate) fn new(predicate: &Predicate) -> Self {
         Self { predicate: predicate.clone(), chosen: Chosen::default() }
     }
 
-    /// Tells for each of the next rows of a file whether it is chosen.
+    /// Evaluates the predicate on the next rows of the file.
     pub(crate) fn choose(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
         let chosen = self.predicate.evaluate(rows)?;
         let mut queue = self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
@@ -75,13 +75,13 @@ impl RecordingFilter {
         Ok(chosen)
     }
 
-    /// Leaves out the rows that are not chosen.
+    /// Removes the rows that do not match.
     pub(crate) fn filter(&self, rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         filter_record_batch(rows, &self.choose(rows)?)
     }
 }
 
-/// Where in a file the rows are that come out of it.
+/// Tracks the row number in the file as filtered rows are returned.
 #[derive(Debug)]
 pub(crate) struct RowCursor {
     /// The rows that are still to be looked at or to come, in their order.
@@ -91,12 +91,12 @@ pub(crate) struct RowCursor {
 }
 
 impl RowCursor {
-    /// Begins with the rows that are looked at, and who chooses among them.
+    /// Starts with the row ranges to scan, and the filter that applies to them, if any.
     pub(crate) fn new(rows: Vec<Range<u64>>, chooser: Option<&RecordingFilter>) -> Self {
         Self { rows: rows.into(), chosen: chooser.map(|chooser| Arc::clone(&chooser.chosen)) }
     }
 
-    /// Learns that the next so many rows have come out.
+    /// Moves past the next `count` returned rows.
     pub(crate) fn advance(&mut self, count: usize) {
         let mut left = match &self.chosen {
             Some(chosen) => looked_at(chosen, count),
@@ -114,12 +114,12 @@ impl RowCursor {
         }
     }
 
-    /// Learns that no more will come.
+    /// Marks the scan as finished.
     pub(crate) fn end(&mut self) {
         self.rows.clear();
     }
 
-    /// Returns the first row that may still come, if one may.
+    /// Returns the number of the first row that may still be returned, if any.
     pub(crate) fn next(&self) -> Option<u64> {
         self.rows.front().map(|rows| rows.start)
     }

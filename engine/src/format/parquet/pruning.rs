@@ -1,5 +1,5 @@
-//! Which rows of a Parquet file can meet a condition, by what the file says of its row groups and
-//! pages: the least and the greatest values, the number of nulls, and Bloom filters.
+//! Skips row groups and pages that cannot match a predicate, using minimum and maximum values, null
+//! counts and Bloom filters.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -21,7 +21,7 @@ use parquet::errors::Result as ParquetResult;
 use super::columns::adapt;
 use super::predicate::Predicate;
 
-/// Returns the rows of a file that may meet a condition, in order.
+/// Returns the ranges of rows that may match a predicate, in order.
 pub(crate) async fn candidates<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
     file: &F,
     metadata: &ArrowReaderMetadata,
@@ -229,9 +229,8 @@ impl PruningStatistics for Statistics<'_> {
     }
 }
 
-/// Tells whether values of a file's type are in the same order as those of the table's that are made
-/// of them. Floating-point numbers are in another order in files than in queries, if in any: nobody
-/// counts those that are not numbers, nor tells zero from minus zero.
+/// Returns whether casting from the file's type to the table's preserves order. Statistics of
+/// floats are unusable, because they ignore NaN and do not distinguish -0.0 from 0.0.
 fn keeps_order(found: &DataType, wanted: &DataType) -> bool {
     match (found, wanted) {
         (DataType::Timestamp(..), DataType::Timestamp(..)) => true,

@@ -1,5 +1,5 @@
-//! Parquet to columns: only the leaves that are wanted are fetched and decoded, and of rows that are
-//! chosen by a condition no more than their pages.
+//! Decodes Parquet into columns. Only the requested leaf columns are fetched, and with a predicate
+//! only the pages that have matching rows.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ const CHOSEN_BYTES: usize = 16 << 20;
 /// Row groups with fewer rows are read together.
 const PIECE_ROWS_MIN: u64 = 8 * TARGET_BATCH_ROWS as u64;
 
-/// A Parquet file of which it is known what to read.
+/// An open Parquet file, with the columns and rows to read.
 pub(crate) struct ParquetFile {
     name: String,
     schema: SchemaRef,
@@ -48,7 +48,7 @@ pub(crate) struct ParquetFile {
     candidates: Vec<Range<u64>>,
 }
 
-/// Rows of a Parquet file, one after the other.
+/// A reader of a range of rows of a Parquet file.
 pub(crate) struct ParquetRows {
     file: Arc<ParquetFile>,
     rows: Rows,
@@ -62,8 +62,8 @@ pub(crate) struct ParquetRows {
 type Rows = BoxStream<'static, ParquetResult<RecordBatch>>;
 
 impl ParquetFile {
-    /// Opens a file for the columns in `schema` of the rows that meet a condition, where there is one.
-    /// `name` is for people.
+    /// Opens a file to read the columns of `schema`, from the rows that match `predicate`. `name`
+    /// is used in messages.
     pub(crate) async fn open(
         store: Arc<dyn ObjectStore>,
         meta: ObjectMeta,
@@ -95,8 +95,8 @@ impl ParquetFile {
         Ok(Self { name, schema, file, metadata, leaves, predicate, candidates })
     }
 
-    /// Has each row group of some rows fetched while the one before it is decoded. Not under a condition:
-    /// which pages are needed is not known before.
+    /// Enables prefetching of the row groups that hold `rows`. It does nothing if there is a
+    /// predicate, because the needed pages are not known in advance.
     pub(crate) fn read_ahead(&mut self, rows: &Range<u64>) {
         if self.predicate.is_some() {
             return;
@@ -117,7 +117,7 @@ impl ParquetFile {
         self.group_end(row + PIECE_ROWS_MIN)
     }
 
-    /// Divides the rows into at most so many parts of whole row groups.
+    /// Divides the rows into at most `count` ranges of whole row groups.
     pub(crate) fn parts(&self, count: usize) -> Vec<Range<u64>> {
         let (rows, count) = (self.num_rows(), count as u64);
         let mut ends: Vec<_> =
@@ -222,7 +222,7 @@ impl ParquetRows {
         self.places.next().is_none()
     }
 
-    /// Returns the number of the row in the file with which reading goes on.
+    /// Returns the row number at which reading resumes.
     pub(crate) fn next_row(&self) -> u64 {
         self.places.next().unwrap_or(self.end)
     }

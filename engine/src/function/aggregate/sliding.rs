@@ -1,8 +1,9 @@
-//! Sums and moments of floats in a frame that slides.
+//! Sums and statistical moments of floats over a sliding window frame.
 //!
-//! What leaves a frame is not subtracted: a NaN or an infinity would stay for ever, and a large number take the digits
-//! of the small ones along. Rows wait in a queue of two stacks instead, each with what its rows come to (Tangwongsan,
-//! Hirzel, Schneider 2017), so that a row costs the same however long the frame is.
+//! Rows that leave the frame are not subtracted: a NaN or an infinity would never go away, and a
+//! large value would cancel the digits of small ones. Instead, rows are kept in a queue of two
+//! stacks with partial aggregates (Tangwongsan, Hirzel and Schneider, 2017). The amortized cost per
+//! row does not depend on the size of the frame.
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::datatypes::{DataType, Float64Type};
@@ -13,10 +14,10 @@ use datafusion::logical_expr::function::AccumulatorArgs;
 
 /// The first and the last argument of a row: `y` and `x` of a regression.
 type Point = [f64; 2];
-/// What a function makes of one row or more.
+/// Computes a function's result from the moments of at least one row.
 type Finish = fn(&Moments) -> Option<f64>;
 
-/// Makes the accumulator of a call, if it is one of these.
+/// Returns the sliding accumulator for a call, if this module supports it.
 pub(crate) fn accumulator(function: &str, args: &AccumulatorArgs) -> Option<Box<dyn Accumulator>> {
     let of_floats = args.expr_fields.iter().all(|field| *field.data_type() == DataType::Float64);
     let finish = finish_of(function).filter(|_| of_floats && !args.is_distinct)?;
@@ -49,7 +50,7 @@ fn finish_of(function: &str) -> Option<Finish> {
     })
 }
 
-/// What some rows come to. Squares and products are those of their distances from the means.
+/// The partial aggregate of some rows. Squares and products are of deviations from the means.
 #[derive(Debug, Clone, Copy, Default)]
 struct Moments {
     count: f64,

@@ -1,4 +1,4 @@
-//! The function that keeps a cast in the names that DataFusion gives to expressions.
+//! `as_written`, which keeps a cast visible in the name that DataFusion derives for an expression.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The function that makes numbers what the column of a table takes.
+//! `assign`, the cast of an inserted value to the type of its column.
 
 use std::sync::Arc;
 

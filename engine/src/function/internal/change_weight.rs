@@ -1,4 +1,4 @@
-//! What a line of a changelog does to the number of its row's copies.
+//! `change_weight`, which converts the row kind of a changelog record to a weight.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use crate::batch::RowKind;
 use crate::function::udf::SimpleUdf;
 
-/// The function that is 1 of `+I` and `+U`, -1 of `-U` and `-D`, and fails of all else.
+/// The name of the function that returns 1 for `+I` and `+U`, and -1 for `-U` and `-D`. Any other
+/// value is an error.
 pub const CHANGE_WEIGHT: &str = "change_weight";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {

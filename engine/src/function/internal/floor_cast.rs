@@ -1,7 +1,7 @@
-//! The function that makes times coarser: down to the moment before, also before 1970.
+//! A cast that rounds timestamps down when they lose precision.
 //!
-//! Arrow cuts digits off, which goes up before 1970: there the rows of a window's first millisecond
-//! would fall into the window after it.
+//! Arrow truncates toward zero, which rounds up before 1970. Rows near the boundary of a window
+//! would then be assigned to the next window.
 
 use std::sync::Arc;
 
@@ -65,7 +65,8 @@ impl ScalarUDFImpl for FloorCast {
     }
 }
 
-/// Tells whether a cast makes times coarser, also those inside of rows, arrays and maps.
+/// Returns whether a cast reduces the precision of a timestamp, including one nested in a row,
+/// array or map.
 #[must_use]
 pub fn loses_time_precision(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
@@ -95,10 +96,10 @@ pub(crate) fn per_second(unit: TimeUnit) -> i64 {
     }
 }
 
-/// Casts values to another type; times go down where they lose digits.
+/// Casts an array, rounding timestamps down if they lose precision.
 ///
 /// # Errors
-/// Values that the type does not have.
+/// A value cannot be represented in the target type.
 pub(crate) fn floor_cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
     map_leaves(array, to, &floor_cast_leaf)
 }

@@ -1,7 +1,7 @@
-//! The order of INTERVALs: a month has 30 days and a day 24 hours, as in PostgreSQL.
+//! Orders intervals as PostgreSQL does, counting a month as 30 days and a day as 24 hours.
 //!
-//! Arrow compares months, then days, then nanoseconds. What compares, groups or picks intervals is
-//! planned with these functions around them.
+//! Arrow compares months, then days, then nanoseconds. The planner wraps intervals in these
+//! functions wherever they are compared, grouped or selected by order.
 
 use std::sync::Arc;
 
@@ -22,13 +22,13 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use crate::function::udf::{Body, Returns, SimpleUdf};
 use crate::time::nanos_of_unit;
 
-/// Returns how long an interval or duration is, in nanoseconds.
+/// The name of the function that returns the length of an interval or duration in nanoseconds.
 pub const INTERVAL_LENGTH: &str = "interval_length";
-/// Returns a number that orders intervals by their length and holds the interval itself.
+/// The name of the function that encodes an interval, reversibly, as a number that sorts by length.
 pub const INTERVAL_KEY: &str = "interval_key";
-/// Returns the interval that a key holds.
+/// The name of the inverse of [`INTERVAL_KEY`].
 pub const INTERVAL_OF_KEY: &str = "interval_of_key";
-/// Returns the interval as long as an interval or duration that is written in days and nanoseconds.
+/// The name of the function that normalizes an interval or duration to days and nanoseconds.
 pub const INTERVAL_IN_DAYS: &str = "interval_in_days";
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
@@ -82,7 +82,7 @@ fn of_lengths(name: &'static str, returns: Returns, body: Body) -> Arc<ScalarUDF
     SimpleUdf::new(name, &lengths, returns, body).udf()
 }
 
-/// Returns how long an interval is, in nanoseconds.
+/// Returns the length of an interval in nanoseconds.
 #[must_use]
 pub fn interval_length(interval: IntervalMonthDayNano) -> i128 {
     let days = i128::from(interval.months) * MONTH_DAYS + i128::from(interval.days);
@@ -112,10 +112,10 @@ fn of_key(key: i256) -> IntervalMonthDayNano {
     IntervalMonthDayNano::new(months, days, (length - without) as i64)
 }
 
-/// Writes intervals or durations in days and nanoseconds.
+/// Normalizes intervals or durations to days and nanoseconds.
 ///
 /// # Errors
-/// Those that are longer than an interval can be, and other types.
+/// The number of days overflows, or the column has another type.
 pub fn intervals_in_days(column: &ArrayRef) -> Result<ArrayRef> {
     let in_days = |length| {
         let too_long = || ArrowError::ComputeError("an interval is too long".to_owned());

@@ -1,4 +1,4 @@
-//! LIKE … ESCAPE: patterns with an escape character of their own.
+//! LIKE with an ESCAPE clause.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 
 use crate::function::udf::{SimpleUdf, Strings};
 
-/// Makes a pattern of LIKE with an escape character one that is escaped with backslashes, which is
-/// what LIKE knows.
+/// The name of the function that rewrites a LIKE pattern to use backslash escapes, the only kind
+/// that DataFusion supports.
 pub const LIKE_PATTERN: &str = "like_pattern";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -37,8 +37,8 @@ fn like_patterns(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(out.finish()))
 }
 
-/// Writes a pattern behind `out`, escaped with backslashes in place of `escape`. Tells whether it
-/// is one: it must not end with the escape character.
+/// Appends `pattern` to `out`, with backslash escapes instead of `escape`. Returns false if the
+/// pattern is invalid because it ends with the escape character.
 pub fn like_pattern(pattern: &str, escape: Option<char>, out: &mut String) -> bool {
     let mut characters = pattern.chars();
     while let Some(character) = characters.next() {

@@ -1,10 +1,8 @@
-//! The function that makes one value of the floating point numbers that are equal, also inside of
-//! rows, arrays and maps.
+//! Gives equal floating-point values one representation, also within rows, arrays and maps.
 //!
-//! -0.0 and 0.0 are equal, and so are all NaN, which are above all numbers as in PostgreSQL. Yet
-//! Arrow and DataFusion tell them apart in many places: what is sorted, counted once, grouped,
-//! looked for in a list or compared as part of a row. What does so is planned with this function
-//! around its values.
+//! As in PostgreSQL, -0.0 equals 0.0, and all NaNs are equal and greater than any number. Arrow and
+//! DataFusion distinguish them in sorting, DISTINCT, grouping, IN lists and row comparisons, so the
+//! planner normalizes the operands there.
 
 use std::sync::Arc;
 
@@ -26,7 +24,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     [EQUAL_FLOATS, EQUAL_NANS].map(|name| Arc::new(ScalarUDF::from(function(name)))).into()
 }
 
-/// Tells whether values of a type are floating point numbers, or hold some.
+/// Returns whether a type is or contains a floating-point type.
 #[must_use]
 pub fn holds_floats(data_type: &DataType) -> bool {
     match data_type {

@@ -1,4 +1,4 @@
-//! The elements of an array, each with its place.
+//! Numbers the elements of an array, for UNNEST … WITH ORDINALITY.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-/// The function that makes of an array one of rows: `element`, and its `ordinality` from 1.
+/// The name of the function that turns an array into an array of rows with the fields `element` and
+/// `ordinality` (from 1).
 pub const WITH_ORDINALITY: &str = "with_ordinality";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {

@@ -1,4 +1,7 @@
-//! The function that gives the fields of rows other names.
+//! Renames the fields of row values.
+//!
+//! SQL casts rows by position and DataFusion casts them by name, so the planner renames the fields
+//! before it casts.
 
 use std::sync::Arc;
 
@@ -56,7 +59,7 @@ impl ScalarUDFImpl for RenameFields {
     }
 }
 
-/// Returns a type with the names that the fields at the same places of another type have.
+/// Returns `from` with the field names that `to` has at the same positions.
 #[must_use]
 pub fn renamed(from: &DataType, to: &DataType) -> DataType {
     match (from, to) {

@@ -1,7 +1,7 @@
-//! The order of rows and arrays.
+//! Orders rows and arrays.
 //!
-//! DataFusion's functions compare such values as scalars, which pass over a NULL within them and know no order of what
-//! is nested twice. Bytes in Arrow's row format are ordered as ORDER BY has it.
+//! DataFusion's functions compare such values as scalars, which skips nested NULLs and fails for
+//! doubly nested types. Bytes in Arrow's row format sort as ORDER BY does.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
     Accumulator, ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-/// `first_in_order(array, descending)`: the least or greatest element that is not NULL.
+/// `first_in_order(array, descending)` returns the least or greatest non-NULL element.
 pub const FIRST_IN_ORDER: &str = "first_in_order";
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -89,7 +89,7 @@ impl ScalarUDFImpl for FirstInOrder {
     }
 }
 
-/// MIN or MAX of rows or arrays, by that of their keys. Its state is the value.
+/// MIN or MAX of rows or arrays, computed on their sort keys. Its state is the value itself.
 #[derive(Debug)]
 pub(crate) struct ByKeys {
     of_keys: Box<dyn Accumulator>,

@@ -1,8 +1,8 @@
-//! Calls of RANDOM, UUID and the like: each has values of its own.
+//! Keeps calls of non-deterministic functions, such as RANDOM and UUID, distinct.
 //!
-//! Plans and graphs compute once what is written twice, and find it by comparing expressions,
-//! DataFusion's SQL planner first of all where it gathers aggregates. So that two calls are never
-//! equal, each gets a number as it is bound.
+//! Plans and job graphs evaluate equal expressions once, beginning with DataFusion's SQL planner
+//! when it collects aggregates. Each call therefore gets a unique number when it is bound, so that
+//! no two calls compare equal.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -17,16 +17,18 @@ use datafusion::logical_expr::{
 
 use crate::function::is_current_time;
 
-/// Numbers are never used twice in a process, so that several queries of one job differ too.
+/// The next call number. Numbers are unique in the process, so calls in different queries of one
+/// job differ too.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// Tells whether each call of a function has values of its own. Those of the current time have one per row.
+/// Returns whether two calls of a function can differ for the same row. Functions of the current
+/// time cannot.
 #[must_use]
 pub fn is_non_deterministic(function: &ScalarUDF) -> bool {
     function.signature().volatility == Volatility::Volatile && !is_current_time(function.name())
 }
 
-/// Returns a function as one call of a text has it.
+/// Gives a non-deterministic function a new call number. Other functions are returned unchanged.
 pub fn with_new_call_number(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if !is_non_deterministic(&function) {
         return function;
@@ -34,7 +36,8 @@ pub fn with_new_call_number(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     numbered(function, NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Makes another call of one, for a query that is used once more. Its columns keep their names.
+/// Copies a numbered call with a new number, for a query that is referenced again. Its column name
+/// does not change. Returns `None` if the function has no number.
 pub fn renumbered(call: &ScalarUDF) -> Option<Arc<ScalarUDF>> {
     let NumberedCall { function, written, .. } = call.inner().downcast_ref::<NumberedCall>()?;
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -42,22 +45,22 @@ pub fn renumbered(call: &ScalarUDF) -> Option<Arc<ScalarUDF>> {
     Some(Arc::new(ScalarUDF::from(again)))
 }
 
-/// Gives a function the number of a call, as one that was shipped has it.
+/// Gives a function a known call number, as when a shipped plan is decoded.
 pub fn numbered(function: Arc<ScalarUDF>, number: u64) -> Arc<ScalarUDF> {
     Arc::new(ScalarUDF::from(NumberedCall { function, number, written: number }))
 }
 
-/// Returns the number of the call that a function belongs to.
+/// Returns the call number of a function, if it has one.
 pub fn call_number(function: &ScalarUDF) -> Option<u64> {
     function.inner().downcast_ref::<NumberedCall>().map(|call| call.number)
 }
 
-/// A function as one call has it.
+/// A function with the number of one call.
 #[derive(Debug)]
 struct NumberedCall {
     function: Arc<ScalarUDF>,
     number: u64,
-    /// The number of the call as it was written, which its column is called by.
+    /// The number of the original call, which is part of the column name.
     written: u64,
 }
 

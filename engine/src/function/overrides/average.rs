@@ -1,5 +1,7 @@
-//! AVG of decimals, rounded in its last digit, which DataFusion's cuts off. Of other types AVG is
-//! DataFusion's.
+//! AVG of decimals.
+//!
+//! DataFusion truncates the last digit. Rainstorm rounds it half away from zero. Other types use
+//! DataFusion's AVG.
 
 use std::sync::Arc;
 
@@ -83,7 +85,7 @@ fn avg_udaf_ref() -> &'static AggregateUDF {
     &AVG
 }
 
-/// The type of averages, and what sums are multiplied by to have their digits.
+/// The result type, and the factor that brings a sum to its scale.
 #[derive(Debug)]
 struct Averages {
     precision: u8,

@@ -1,5 +1,8 @@
-//! DATE_BIN for all times that there are: DataFusion computes in nanoseconds, which know none before 1677 or
-//! after 2262, and answers NULL for those.
+//! DATE_BIN over the whole range of timestamps.
+//!
+//! DataFusion computes in nanoseconds and returns NULL before 1677 and after 2262. Rainstorm
+//! computes fixed-length bins without an origin in the timestamp's own unit. Other calls that are
+//! out of range fail instead of returning NULL.
 
 use std::sync::Arc;
 
@@ -16,7 +19,7 @@ use crate::function::udf::with_invoke;
 const NANOSECONDS: i64 = 1_000_000_000;
 const NANOSECONDS_PER_DAY: i64 = 86_400 * NANOSECONDS;
 
-/// Mends the function, if it is this one.
+/// Wraps the function if it is DATE_BIN.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if udf.name() == "date_bin" { with_invoke(call, udf) } else { udf }
 }
@@ -44,7 +47,8 @@ fn nulls(value: &ColumnarValue, rows: usize) -> Result<usize> {
     Ok(value.to_array(rows)?.logical_null_count())
 }
 
-/// Returns how many units of a time an interval has, where these are whole and of one length.
+/// Returns an interval in the unit of `times`, if it has no months and is a positive multiple of
+/// that unit.
 fn units(width: &ScalarValue, times: &DataType) -> Option<i64> {
     let (ScalarValue::IntervalMonthDayNano(Some(width)), DataType::Timestamp(unit, _)) =
         (width, times)

@@ -1,5 +1,7 @@
-//! DATE_TRUNC for all times that there are: DataFusion computes months and what is made of them in nanoseconds,
-//! which know none before 1677 or after 2262.
+//! DATE_TRUNC over the whole range of timestamps.
+//!
+//! DataFusion computes months, quarters and years in nanoseconds and fails before 1677 and after
+//! 2262. Rainstorm then computes the result in the timestamp's own unit.
 
 use std::sync::Arc;
 
@@ -14,7 +16,7 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use crate::function::internal::floor_cast::per_second;
 use crate::function::udf::with_invoke;
 
-/// Mends the function, if it is this one.
+/// Wraps the function if it is DATE_TRUNC.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if udf.name() == "date_trunc" { with_invoke(call, udf) } else { udf }
 }
@@ -36,8 +38,8 @@ fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
     }
 }
 
-/// Takes times down to the beginning of a unit; `None` where the unit is a part of a second or none, or a time
-/// has no year.
+/// Truncates timestamps to `unit`. Returns `None` if the unit is unknown or below a second, or if a
+/// timestamp is outside the calendar.
 fn begun(unit: &str, times: &ArrayRef) -> Result<Option<ArrayRef>> {
     let DataType::Timestamp(part, _) = times.data_type() else { return Ok(None) };
     let per_second = per_second(*part);

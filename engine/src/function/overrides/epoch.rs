@@ -1,5 +1,7 @@
-//! DataFusion's functions of seconds, milliseconds and finer units since 1970, where they cut
-//! digits off: before 1970 that goes up.
+//! TO_UNIXTIME and TO_TIMESTAMP_SECONDS, _MILLIS, _MICROS and _NANOS.
+//!
+//! DataFusion truncates toward zero when digits are lost, which rounds up before 1970. Rainstorm
+//! always rounds down.
 
 use std::sync::Arc;
 
@@ -41,12 +43,12 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     .collect()
 }
 
-/// A function to or from a number of units since 1970.
+/// A conversion to or from a count of units since 1970.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Epoch {
-    /// Reads texts.
+    /// DataFusion's function, which still parses strings.
     inner: Arc<ScalarUDF>,
-    /// What numbers count.
+    /// The unit of the count.
     unit: TimeUnit,
     returns: DataType,
 }

@@ -1,8 +1,13 @@
-//! DataFusion's aggregates that are wrong about some floating point numbers or [nested values](crate::function::internal::sort_key), or have no frames that slide.
+//! Aggregates of special floating-point values, of nested values, and over sliding frames.
 //!
-//! Its MIN and MAX begin each group with the greatest or least finite number, which stays where all numbers are infinite,
-//! and take whatever comes after a NaN for better than it. Its moments subtract what leaves a [frame](crate::function::aggregate::sliding),
-//! and say that a single number has no spread without looking at it.
+//! - DataFusion's grouped MIN and MAX start from the greatest or least finite number, which remains
+//!   if all values are infinite, and they prefer any value that follows a NaN. Rainstorm uses IEEE
+//!   754's total order.
+//! - Its MIN and MAX misorder rows and arrays. Rainstorm compares their sort keys.
+//! - Its statistical aggregates subtract the rows that leave a frame, and BOOL_AND and BOOL_OR
+//!   cannot slide at all. Rainstorm uses `aggregate::sliding`, MIN and MAX.
+//! - Its VAR_POP and STDDEV_POP of a single value are 0 even if the value is not finite. Rainstorm
+//!   returns NaN.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -43,13 +48,13 @@ struct PatchedAggregate {
 }
 
 impl PatchedAggregate {
-    /// Tells whether it is MAX or MIN, where it is one of them and of rows or arrays.
+    /// For MAX or MIN of a nested type, returns whether it is MAX.
     fn picks_nested(&self, result: &DataType) -> Option<bool> {
         self.is_descending().filter(|_| result.is_nested())
     }
 }
 
-/// Makes MIN or MAX of groups go by the total order of IEEE 754, as they do of one.
+/// Returns a grouped MIN or MAX that uses IEEE 754's total order, as the ungrouped one does.
 fn min_max<T: ArrowPrimitiveType + Send>(is_max: bool) -> Box<dyn GroupsAccumulator> {
     let (better, worst) = if is_max {
         (Ordering::Greater, T::Native::MIN_TOTAL_ORDER)
@@ -66,7 +71,7 @@ fn min_max<T: ArrowPrimitiveType + Send>(is_max: bool) -> Box<dyn GroupsAccumula
     )
 }
 
-/// `VAR_POP` or `STDDEV_POP`, which are NaN where a number is not finite, be it the only one.
+/// `VAR_POP` or `STDDEV_POP`, which is NaN if any value is not finite.
 #[derive(Debug)]
 struct PopulationSpread(Box<dyn Accumulator>);
 

@@ -1,5 +1,8 @@
-//! TRUNCATE, of every number in its own type, and ROUND of floating-point numbers: both go by the digits
-//! that a number is written with, as Flink does, and not by those of the double behind them.
+//! ROUND of floating-point numbers, and TRUNCATE.
+//!
+//! DataFusion works on the binary value, so that `ROUND(1.005, 2)` of a DOUBLE is 1.0. Rainstorm,
+//! like Flink, works on the shortest decimal representation and returns 1.01. TRUNCATE also keeps
+//! the type of its argument.
 
 use std::sync::Arc;
 
@@ -63,8 +66,8 @@ fn cut(number: i128, digits: i64) -> i128 {
     }
 }
 
-/// Leaves so many digits after the point. What is written with no more of them stays as it is, though
-/// the next double may be less.
+/// Truncates to `digits` decimal places. A number whose decimal representation has no more places
+/// is unchanged, even if its binary value is slightly less.
 fn cut_float(number: f64, digits: i64) -> f64 {
     let Some(scale) = Scale::new(digits) else { return number };
     match scale.shifted(number) {
@@ -129,7 +132,7 @@ impl Scale {
     }
 }
 
-/// Puts ROUND as it should be in the place of DataFusion's.
+/// Wraps the function if it is ROUND.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if udf.name() == "round" { with_invoke(round, udf) } else { udf }
 }
@@ -144,8 +147,8 @@ fn round(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
     Ok(ColumnarValue::Array(cast(&rounded, args.return_field.data_type())?))
 }
 
-/// Makes floating-point numbers doubles that are written alike: 4.35 of a REAL is 4.35, though the
-/// double of the same value is less.
+/// Converts floats to doubles with the same decimal representation: the REAL 4.35 becomes 4.35, not
+/// 4.349999904632568.
 fn doubles(numbers: &ArrayRef) -> Result<Float64Array> {
     let Some(reals) = numbers.as_primitive_opt::<Float32Type>() else {
         return Ok(cast(numbers, &DataType::Float64)?.as_primitive().clone());

@@ -1,4 +1,7 @@
-//! SQRT, which is NaN for negative numbers as LN and POWER are: one row must not end a stream.
+//! SQRT of negative numbers.
+//!
+//! DataFusion fails. Rainstorm returns NaN, as LN and POWER do, so that one row does not stop a
+//! stream.
 
 use std::sync::Arc;
 

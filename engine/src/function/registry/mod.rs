@@ -1,4 +1,4 @@
-//! Which function a name means.
+//! Looks up functions by name.
 
 #[cfg(test)]
 mod tests;
@@ -30,10 +30,10 @@ use super::{
 };
 use crate::time::ClockRef;
 
-/// All functions by name, aliases included. Names are looked up whatever their case.
+/// All functions, by name and alias. Lookup is case-insensitive.
 ///
-/// The planner finds functions here, and a worker that decodes a shipped expression finds the
-/// same ones under the same names.
+/// The planner resolves calls here. A worker that decodes a shipped expression finds the same
+/// functions under the same names.
 #[derive(Debug, Clone)]
 pub struct Registry {
     scalar: BTreeMap<String, Arc<ScalarUDF>>,
@@ -42,8 +42,8 @@ pub struct Registry {
     expr_planners: Vec<Arc<dyn ExprPlanner>>,
 }
 
-/// Returns DataFusion's functions with Flink's added; where both have a name, Flink's meaning
-/// holds. Functions of the current time read `clock`.
+/// Returns DataFusion's functions and Rainstorm's, which take precedence where both have a name.
+/// Functions of the current time read `clock`.
 #[must_use]
 pub fn registry(clock: &ClockRef) -> Registry {
     let mut expr_planners = SessionStateDefaults::default_expr_planners();
@@ -90,7 +90,8 @@ fn insert<T>(
     map.insert(name.to_lowercase(), Arc::clone(function))
 }
 
-/// Functions that plans are made of, and those about Arrow's types: they have no meaning in SQL.
+/// Functions that are hidden from users: those that the planner inserts, and those about Arrow's
+/// types.
 const INTERNAL: &[&str] = &[
     AS_WRITTEN,
     ASSIGN,
@@ -135,7 +136,8 @@ const INTERNAL: &[&str] = &[
 ];
 
 impl Registry {
-    /// Adds a scalar function under its name and aliases, in place of what they meant before.
+    /// Registers a scalar function under its name and aliases. Returns the function that had the
+    /// name before.
     pub fn add_scalar(&mut self, udf: &Arc<ScalarUDF>) -> Option<Arc<ScalarUDF>> {
         insert(&mut self.scalar, udf.name(), udf.aliases(), udf)
     }
@@ -155,7 +157,8 @@ impl Registry {
         self.window.get(&name.to_lowercase()).cloned()
     }
 
-    /// Returns the names of what people call, in lower case, sorted, each once.
+    /// Returns the names of the user-visible functions, in lower case, sorted and without
+    /// duplicates.
     pub fn names(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self
             .scalar

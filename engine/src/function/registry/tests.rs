@@ -1,4 +1,4 @@
-//! Every function returns the type that was planned for it, and one that tables have.
+//! Checks that every function returns its planned type, and that this is a SQL type.
 
 use std::collections::BTreeSet;
 

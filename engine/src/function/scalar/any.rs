@@ -1,7 +1,6 @@
-//! Comparisons with the elements of an array: `x = ANY(array)`.
+//! `x op ANY(array)` and ARRAY_CONTAINS.
 //!
-//! `x op ALL(array)` is what `NOT (x op' ANY(array))` is, with the operator that is true where the
-//! other is false.
+//! `x op ALL(array)` is planned as `NOT (x op' ANY(array))`, where `op'` is the negation of `op`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,9 +20,9 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr_common::datum::apply_cmp;
 
-/// Returns the name of the function that compares its first argument with the elements of its
-/// second: true where one fulfils the operator, else null where one is null or the value is, else
-/// false.
+/// Returns the name of the function for `value op ANY(array)`. The function is true if the
+/// comparison is true for any element. Otherwise it is NULL if any comparison is NULL, and false if
+/// none is.
 #[must_use]
 pub fn any_function(op: Operator) -> Option<&'static str> {
     ANY_FUNCTIONS.iter().find(|(known, _)| *known == op).map(|(_, name)| *name)
@@ -82,7 +81,7 @@ impl ScalarUDFImpl for CompareAny {
         Ok(Arc::new(Field::new(self.name, DataType::Boolean, true)))
     }
 
-    /// An array that is written down is the list of an IN.
+    /// Rewrites `= ANY` over an array literal or constructor to an IN list.
     fn simplify(&self, args: Vec<Expr>, _info: &SimplifyContext) -> Result<ExprSimplifyResult> {
         let elements = match args.as_slice() {
             [_, Expr::Literal(ScalarValue::List(list), _)]
@@ -114,8 +113,8 @@ impl ScalarUDFImpl for CompareAny {
     }
 }
 
-/// `ARRAY_CONTAINS(array, value)` as Flink has it: whether an element is the value or, for a NULL,
-/// whether there is a NULL. Never null but of no array.
+/// `ARRAY_CONTAINS(array, value)` as in Flink: a NULL value matches a NULL element. The result is
+/// NULL only if the array is.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct ArrayContains {
     signature: Signature,
@@ -152,7 +151,7 @@ impl ScalarUDFImpl for ArrayContains {
     }
 }
 
-/// Longer arrays than this stay arrays.
+/// The longest array literal that is rewritten to an IN list.
 const MAX_LISTED: i32 = 1000;
 
 /// Returns the types in which a value is compared with the elements of an array.
@@ -169,7 +168,8 @@ fn common_types(value: &DataType, array: &DataType) -> Option<(DataType, DataTyp
     Some((common, list))
 }
 
-/// Returns the type in which values are compared with elements, texts with texts only.
+/// Returns the type in which a value is compared with an element. Strings are not compared with
+/// numbers.
 fn common_type(value: &DataType, element: &DataType) -> Option<DataType> {
     match (value, element) {
         (a, b) if (a.is_string() && b.is_numeric()) || (a.is_numeric() && b.is_string()) => None,

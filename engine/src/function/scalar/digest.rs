@@ -1,5 +1,5 @@
-//! SHA1, SHA2, SHA224, SHA256, SHA384 and SHA512 as Flink and MD5 have them: digests as texts of
-//! hexadecimal digits.
+//! SHA1, SHA2, SHA224, SHA256, SHA384 and SHA512. They return hexadecimal strings, as MD5 does and
+//! as in Flink.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! ELEMENT: the only element of an array, null where it has none.
+//! ELEMENT, which returns the only element of an array, or NULL for an empty array.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! Arithmetic with INTERVALs that DataFusion has no operators for.
+//! Interval arithmetic that DataFusion lacks or types differently.
 //!
-//! It would read the number of `INTERVAL '1' MONTH * n` as an interval. And it adds hours to a DATE
-//! as far as they are days; as in PostgreSQL and Flink, a DATE stays one where it is moved by whole
-//! days and months, and becomes a TIMESTAMP else.
+//! DataFusion coerces the `n` of `INTERVAL '1' MONTH * n` to an interval, and it drops fractions of
+//! a day when it adds an interval to a DATE. As in PostgreSQL and Flink, an interval can be
+//! multiplied by an integer here. A DATE plus whole days and months is a DATE, and a DATE plus any
+//! other interval is a TIMESTAMP.
 
 use std::sync::Arc;
 
@@ -51,7 +52,7 @@ fn times(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(products))
 }
 
-/// Multiplies an interval by a whole number, `None` where a part becomes too long.
+/// Multiplies an interval by an integer. Returns `None` if a field overflows.
 #[must_use]
 pub fn interval_times(interval: IntervalMonthDayNano, number: i64) -> Option<IntervalMonthDayNano> {
     let whole = |part: i32| i32::try_from(i64::from(part).checked_mul(number)?).ok();
@@ -62,7 +63,7 @@ pub fn interval_times(interval: IntervalMonthDayNano, number: i64) -> Option<Int
     })
 }
 
-/// Plans such arithmetic before types are coerced.
+/// Plans interval arithmetic before type coercion.
 #[derive(Debug)]
 pub(crate) struct IntervalArithmetic;
 
@@ -116,7 +117,7 @@ impl ExprPlanner for IntervalArithmetic {
     }
 }
 
-/// Tells whether a type is that of what lies between two timestamps.
+/// Returns whether a type is that of a difference of timestamps.
 fn is_duration(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Duration(_))
 }
@@ -144,7 +145,7 @@ fn moved(date: Expr, operator: Operator, by: Expr, schema: &DFSchema) -> Expr {
     Expr::BinaryExpr(BinaryExpr::new(Box::new(date), operator, Box::new(by)))
 }
 
-/// Tells whether a length of time is one of days and months for every row, as it is written.
+/// Returns whether the form of an expression shows that it is whole days and months in every row.
 fn is_of_days(by: &Expr, schema: &DFSchema) -> bool {
     match by {
         Expr::Literal(ScalarValue::IntervalMonthDayNano(value), _) => {

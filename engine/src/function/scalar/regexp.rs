@@ -35,7 +35,7 @@ thread_local! {
     static COMPILED: RefCell<PatternCache<Regex>> = const { RefCell::new(PatternCache::new()) };
 }
 
-/// Returns an expression, compiled once per thread while it is in use.
+/// Compiles a regular expression, or takes it from the thread's cache.
 pub(crate) fn compiled(pattern: &str) -> Result<Rc<Regex>> {
     COMPILED.with_borrow_mut(|compiled| {
         compiled.get(pattern, |pattern| {
@@ -49,11 +49,10 @@ pub(crate) fn compiled(pattern: &str) -> Result<Rc<Regex>> {
     })
 }
 
-/// What stands in `(?…)`: whatever the case, over lines, `.` for their ends too, lazily, with
-/// blanks that do not count.
+/// The accepted flags, as the `regex` crate defines them for `(?…)`.
 const FLAGS: &str = "imsUxR";
 
-/// An expression with the place for its groups.
+/// A regular expression with a reusable buffer for its capture groups.
 struct Extractor {
     regex: Rc<Regex>,
     groups: CaptureLocations,
@@ -104,8 +103,8 @@ impl Extractor {
     }
 }
 
-/// REGEXP_EXTRACT(text, expression [, group]): what the group, from 1, of the first match holds;
-/// group 0 is the whole match. Null where there is no match or no such group.
+/// REGEXP_EXTRACT(string, pattern [, group]): a capture group of the first match. Group 0 is the
+/// whole match. NULL if there is no match or no such group.
 fn regexp_extract(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let groups = match args.args.len() {
@@ -131,8 +130,9 @@ fn regexp_extract(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(out.finish()))
 }
 
-/// REGEXP_MATCH(text, expression [, flags]): the groups of the first match, null for one that took
-/// no part; the whole match where there are no groups; null where there is no match.
+/// REGEXP_MATCH(string, pattern [, flags]): the capture groups of the first match, with NULL for a
+/// group that did not participate. The whole match if the pattern has no groups, and NULL if there
+/// is no match.
 fn regexp_match(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let flags = match args.args.len() {

@@ -1,4 +1,4 @@
-//! Functions of texts.
+//! String functions: SPLIT_INDEX, LOCATE, IS_ALPHA, IS_DIGIT and IS_DECIMAL.
 
 use std::sync::Arc;
 
@@ -29,8 +29,8 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     ]
 }
 
-/// SPLIT_INDEX(text, delimiter, index): the part with this number, from 0; null where there is
-/// none. Delimiters next to each other have an empty part between them.
+/// SPLIT_INDEX(string, delimiter, index): the part at a 0-based index, or NULL if there is none.
+/// Adjacent delimiters enclose an empty part.
 fn split_index(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let (texts, delimiters) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let indices = Integers::new(args, 2)?;
@@ -105,8 +105,8 @@ fn split<'t>(text: &'t str, delimiter: &str, index: usize) -> Option<&'t str> {
     text.split(delimiter).nth(index)
 }
 
-/// LOCATE(wanted, text [, start]): the position of the first occurrence, from 1 in characters; 0
-/// where there is none.
+/// LOCATE(substring, string [, start]): the 1-based character position of the first occurrence, or
+/// 0 if there is none.
 fn locate(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let (wanted, texts) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let starts = match args.args.len() {

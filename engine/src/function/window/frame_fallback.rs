@@ -1,8 +1,9 @@
-//! Calls OVER frames that DataFusion cannot go through.
+//! Evaluates window frames that DataFusion cannot.
 //!
-//! It takes for granted that neither end of a frame ever falls back, and that an aggregate can give up the rows that
-//! leave. But a month before March 31 at 1:00 is earlier than a month before March 30 at noon, and BIT_OR has no
-//! inverse. Such a call becomes a function of its whole partition, which finds the frames itself.
+//! DataFusion assumes that neither bound of a frame ever moves backwards, and that an aggregate can
+//! retract the rows that leave the frame. But a month before March 31 at 1:00 is earlier than a
+//! month before March 30 at noon, and BIT_OR has no inverse. Such a call is replaced by a function
+//! over the whole partition that computes the frames itself.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,8 +30,8 @@ use crate::function::scalar::datetime::calendar::months_later;
 use crate::function::{aggregate_name, interval_length};
 use crate::time::{DAY_MS, nanos_of_unit};
 
-/// A call with all that it says of its frames. As a function it takes the arguments of the call, then the condition of
-/// its FILTER, then what it is ordered by.
+/// A window function call with its frame. The fallback function takes the call's arguments, then
+/// its FILTER predicate, then its ORDER BY keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct FramedCall {
     pub(crate) function: WindowFunctionDefinition,
@@ -41,7 +42,7 @@ pub(crate) struct FramedCall {
 }
 
 impl FramedCall {
-    /// Returns the function that stands in for the call; `None` where DataFusion computes it right.
+    /// Returns the fallback function, or `None` if DataFusion evaluates the call correctly.
     pub(crate) fn stand_in(self) -> Option<WindowFunctionDefinition> {
         let name = aggregate_name(self.function.name());
         let is_needed = match self.function {
@@ -204,7 +205,7 @@ impl PartitionEvaluator for Evaluator {
     }
 }
 
-/// Computes an aggregate of each frame: from that of the frame before where it can, and else anew.
+/// Computes the aggregate of each frame, incrementally from the previous frame if possible.
 fn aggregated(
     aggregate: &AggregateFunctionExpr,
     slides: bool,

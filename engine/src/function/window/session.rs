@@ -1,4 +1,4 @@
-//! The session of each row, as a function OVER all rows of its key.
+//! Assigns session windows in the batch engine, as window functions over all rows of a key.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use crate::batch::columns::milliseconds;
 pub(crate) const SESSION_PARTS: [&str; 3] =
     ["start_of_session", "end_of_session", "time_of_session"];
 
-/// Returns the functions for `window_start`, `window_end` and `window_time`. Each takes the time by which rows are
-/// ordered, which is never null, and the gap in milliseconds.
+/// Returns the functions for `window_start`, `window_end` and `window_time`. Each takes the time
+/// that orders the rows, which is never NULL, and the gap in milliseconds.
 #[must_use]
 pub fn session_parts() -> [Arc<WindowUDF>; 3] {
     [0, 1, 2].map(|part| {

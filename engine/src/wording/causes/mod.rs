@@ -1,4 +1,4 @@
-//! Failures that DataFusion and Arrow word for those who program with them.
+//! Translates known DataFusion and Arrow error messages into SQL terms.
 
 #[cfg(test)]
 mod tests;
@@ -9,12 +9,12 @@ use super::sentence::Rewrite::{self, Made, Words};
 use super::sentence::{filled, holes};
 use super::{type_sql, with_sql_types};
 
-/// Says a failure in SQL's words, where it is one of those that are known.
+/// Returns the translation of a message, if it is known.
 pub(super) fn translate(message: &str) -> Option<String> {
     known(message).map(|(_, said)| said)
 }
 
-/// Finds the failure that a message is about, by its place in the table, and what is said.
+/// Returns the index in [`KNOWN`] that a message matches, and the translation.
 pub(super) fn known(message: &str) -> Option<(usize, String)> {
     KNOWN.iter().enumerate().find_map(|(index, (theirs, ours))| {
         let holes = holes(theirs, message)?;
@@ -26,7 +26,7 @@ pub(super) fn known(message: &str) -> Option<(usize, String)> {
     })
 }
 
-/// What they say, and what is said instead.
+/// Message patterns and their translations. The first match wins.
 pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
     // Texts are read with more digits than the type has.
     ("Cannot cast string {} to value of Decimal", Words("cannot cast {0r} to DECIMAL")),
@@ -164,8 +164,8 @@ pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
     ),
 ];
 
-/// Says that an operation does not fit its type. Messages that do not name the type are about the
-/// least number of it, which has no counterpart.
+/// Formats an overflow. Arrow omits the type only for the minimum of a signed type, so the type is
+/// inferred from the value.
 pub(super) fn overflow(of: &str) -> String {
     format!("{of} does not fit {}", type_of_least(of).unwrap_or("its type"))
 }

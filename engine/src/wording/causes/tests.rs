@@ -1,5 +1,5 @@
-//! Every entry of the table is hit by a statement that fails, or where no statement of a test is
-//! small enough, by the message.
+//! Checks that every entry of the table is matched by a failing statement, or by a literal message
+//! if no small statement produces it.
 
 use std::collections::BTreeSet;
 

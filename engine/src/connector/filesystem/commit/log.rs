@@ -1,9 +1,8 @@
-//! The commits of a table: numbered lists of files, each created once and never changed.
+//! The commit log of a table: numbered, immutable records of changes to its list of files.
 //!
-//! A table's rows are those of the files that its standing commits name, from the last one that
-//! replaces everything on, without the files that later ones remove by name. A commit stands unless
-//! its job has gone back to a checkpoint before it.
-//! Files that no standing commit names are not there yet, or not any more.
+//! A commit *stands* unless its job has been restored from an earlier checkpoint. The table
+//! consists of the files that the standing commits add, starting at the last full overwrite, minus
+//! those that later commits remove by name. Readers ignore all other files.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -21,10 +20,10 @@ use crate::{Epoch, Error, Generation, OperatorId, Result};
 
 /// How many commits are read at once.
 const READS_AT_ONCE: usize = 8;
-/// How often the commits are listed anew where one that was listed has been replaced meanwhile.
+/// How often the log is listed again if a listed commit has been packed in the meantime.
 const LISTINGS_MAX: usize = 4;
 
-/// The commits of a table in their order: all, or those since it was last replaced.
+/// The commits of a table in order: all of them, or those since the last overwrite.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CommitLog {
     /// With their numbers, apart from those that do nothing any more.
@@ -36,31 +35,31 @@ pub(crate) struct CommitLog {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry<'a> {
     pub(crate) name: &'a str,
-    /// Where its commit is in the order of the table's files.
+    /// The position of its commit in the order of the table's files.
     pub(crate) position: u64,
-    /// What its commit does.
+    /// The kind of its commit.
     pub(crate) change: Change,
     /// Whether it was in the directory before the first commit.
     pub(crate) is_adopted: bool,
 }
 
-/// How far back the commits of a table are read.
+/// How far back the log is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Since {
-    /// To know of every author.
+    /// Far enough to know every author.
     Beginning,
-    /// To know the table's files.
+    /// Far enough to know the table's files.
     LastOverwrite,
 }
 
-/// What has to be known of a table's commits to add another one.
+/// The summary of a log that is needed to append to it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LogEnd {
     /// The number of the next commit.
     next: u64,
     /// By job and sink.
     sinks: HashMap<(String, String), SinkEnd>,
-    /// Who has rolled back, ever.
+    /// The authors of all rollbacks.
     roll_backs: Vec<Author>,
 }
 
@@ -78,7 +77,7 @@ impl LogEnd {
         self.next == 0
     }
 
-    /// Tells whether the last commit that is known is still there: the table may have been removed.
+    /// Returns whether the last known commit still exists. The table may have been deleted.
     pub(crate) async fn is_there(&self, root: &TableRoot) -> Result<bool> {
         let Some(last) = self.next.checked_sub(1) else { return Ok(true) };
         for file in CommitRange::holders_of(last) {
@@ -93,14 +92,14 @@ impl LogEnd {
         self.sinks.get(&(author.job.clone(), author.sink.clone()))
     }
 
-    /// Tells whether an author's commit is there, or one that its generation has made later.
+    /// Returns whether the log has this author's commit, or a later one of the same generation.
     pub(crate) fn contains(&self, author: &Author) -> bool {
         let last = self.sink(author).and_then(|sink| sink.epochs.get(&author.generation));
         last.is_some_and(|last| author.epoch <= *last)
     }
 
-    /// Tells whether a later generation of an author's sink has replaced the table. What earlier
-    /// ones wrote is over then, however late they come to publish it.
+    /// Returns whether a later generation of the author's sink has overwritten the table. The
+    /// author's own output is then obsolete.
     pub(crate) fn has_later_overwrite(&self, author: &Author) -> bool {
         self.sink(author).and_then(|sink| sink.overwrote) > Some(author.generation)
     }
@@ -166,8 +165,8 @@ impl LogEnd {
 }
 
 impl CommitLog {
-    /// Reads those of a table's files that are commits and that have not been read. Returns the name
-    /// of one that is not there any more, if so: then nothing has been read.
+    /// Reads the new commits among `names`. If one of them no longer exists, reads nothing and
+    /// returns its name.
     pub(crate) async fn read_on(
         &mut self,
         root: &TableRoot,
@@ -290,9 +289,9 @@ impl CommitLog {
         files.into_iter().flat_map(folders).collect()
     }
 
-    /// Returns the partition folders that a run of a job has put files into through one of its
-    /// sinks up to a commit, with the clock's time when that began, and how far time was at the
-    /// commit before.
+    /// Returns the partitions that a job's sink has written up to commit `id`, each with the
+    /// wall-clock time of its first commit. Also returns the time that partition commits had
+    /// reached before `id`.
     pub(crate) fn folders_until(
         &self,
         id: &CommitId,
@@ -425,9 +424,9 @@ async fn read(root: &TableRoot, file: CommitRange) -> Result<Option<Vec<(u64, Co
     commits.ok_or_else(damaged).map(Some)
 }
 
-/// Tells whether a pack has the number of a commit that was just published, and deletes that one's file if so. Either
-/// others have packed it at once, or the number was given, packed and freed while this process slept: the pack
-/// says which.
+/// Returns whether a pack already covers the number of a commit that was just published, and if so
+/// deletes the commit's file. Either another job packed it at once, or the number was used, packed
+/// and freed while this process was suspended. The pack's content says which.
 async fn was_packed(root: &TableRoot, number: u64) -> Result<bool> {
     let packs = CommitRange::packs_of(number).map(|pack| path_of(root, pack)).collect::<Vec<_>>();
     let packs = futures::future::try_join_all(packs.iter().map(|pack| root.head(pack))).await?;
@@ -438,7 +437,8 @@ async fn was_packed(root: &TableRoot, number: u64) -> Result<bool> {
     Ok(true)
 }
 
-/// Packs the commits that one completes a pack of, and deletes what older packs have replaced.
+/// Writes the packs that commit `number` completes, and deletes the files that older packs have
+/// replaced.
 pub(crate) async fn pack(root: &TableRoot, number: u64) -> Result<()> {
     for pack in CommitRange::packs_due(number) {
         let commits = packs::compacted(read_parts(root, pack).await?);

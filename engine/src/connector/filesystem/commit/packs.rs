@@ -1,14 +1,14 @@
-//! Names in the folder of a table's commits: single commits, and packs of ten, a hundred and more,
-//! so that a table of a hundred thousand commits is read from some dozens of files.
+//! Compaction of the commit log. Commits are combined into *packs* of 10, 100 and more, so that a
+//! log of 100,000 commits is read from a few dozen files.
 //!
 //! ```text
-//! _commits/00000000000000000123                        the commit of this number
-//! _commits/00000000000000000100-00000000000000000109   all commits of these numbers
+//! _commits/00000000000000000123                        one commit
+//! _commits/00000000000000000100-00000000000000000109   a pack of ten commits
 //! ```
 //!
-//! A pack has the content of what it replaces, apart from files that are no part of the table any
-//! more. What it replaces is deleted some time after it was written, so that nobody who has seen the
-//! old names misses them.
+//! A pack has the content of the commits that it replaces, minus files that have left the table.
+//! The replaced files are deleted after a grace period, so that readers who listed them can still
+//! read them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +29,7 @@ const PACK_COMMITS_MAX: u64 = 10_000;
 /// How long what a pack has replaced stays.
 const GRACE: Duration = Duration::from_mins(10);
 
-/// The numbers of the commits of a file, from the first to the last.
+/// The inclusive range of commit numbers in one file of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CommitRange {
     pub(crate) first: u64,
@@ -42,7 +42,7 @@ impl CommitRange {
         Self { first: number, last: number }
     }
 
-    /// Reads the name of a file relative to the table; `None` where it has no commits.
+    /// Parses a file name relative to the table. Returns `None` if it is not a commit or a pack.
     pub(crate) fn of_name(name: &str) -> Option<Self> {
         let numbers = name.strip_prefix(FOLDER)?.strip_prefix('/')?;
         let number = |text: &str| {
@@ -94,7 +94,7 @@ impl CommitRange {
     }
 }
 
-/// Picks the files to read for all commits from number `next` on, in order and as few as can be.
+/// Selects the fewest files that cover all commits from number `next` on, in order.
 pub(crate) fn cover(files: &BTreeSet<CommitRange>, next: u64) -> Vec<CommitRange> {
     let mut cover = Vec::new();
     let mut next = next;
@@ -127,7 +127,7 @@ fn holder(files: &BTreeSet<CommitRange>, number: u64) -> Option<CommitRange> {
     all().rfind(|file| file.first == number).or_else(|| all().next())
 }
 
-/// Returns the files of a folder that a pack has replaced for long enough. All times are the store's.
+/// Returns the files that a pack replaced longer than the grace period ago, by the store's clock.
 pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     let Some(now) = files.values().map(|file| file.last_modified).max() else { return Vec::new() };
     let numbered =
@@ -144,8 +144,8 @@ pub(crate) fn replaced(files: &BTreeMap<String, ObjectMeta>) -> Vec<Path> {
     replaced.map(|(file, _)| file.location.clone()).collect()
 }
 
-/// Leaves out of a pack what the table no longer has: files that were replaced or rolled back,
-/// and commits without any, unless they are their author's last.
+/// Removes replaced and rolled-back files from the commits of a pack, and drops commits that become
+/// empty, except each author's last.
 pub(crate) fn compacted(mut commits: Vec<(u64, Commit)>) -> Vec<(u64, Commit)> {
     let overwritten = commits.iter().rposition(|(_, commit)| commit.change == Change::Overwrite);
     let roll_backs = commits.iter().filter(|(_, commit)| commit.change == Change::RollBack);

@@ -1,4 +1,4 @@
-//! What a commit of a table is: what somebody does to its list of files.
+//! A commit record and its JSON encoding.
 
 use serde_json::{Value, json};
 
@@ -14,9 +14,9 @@ pub(crate) const VERSION: u64 = 2;
 pub(crate) struct TableFile {
     /// Its name relative to the table.
     pub(crate) name: String,
-    /// Its rows, where they were counted.
+    /// The number of rows, if known.
     pub(crate) rows: Option<u64>,
-    /// Its size.
+    /// The size in bytes.
     pub(crate) bytes: u64,
 }
 
@@ -34,7 +34,8 @@ impl TableFile {
     }
 }
 
-/// What made a commit: the same for every repetition of it.
+/// The job, sink, generation and checkpoint that made a commit. A repeated commit has the same
+/// author.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Author {
     pub(crate) job: String,
@@ -68,23 +69,23 @@ impl Author {
         })
     }
 
-    /// Tells whether it is the same sink of the same job.
+    /// Returns whether both are the same sink of the same job.
     pub(crate) fn is_same_sink(&self, other: &Self) -> bool {
         (&self.job, &self.sink) == (&other.job, &other.sink)
     }
 }
 
-/// What a commit does to a table.
+/// The kind of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// It adds its files.
+    /// Adds files.
     Append,
-    /// Its files replace what was committed before.
+    /// Replaces all files that were committed before.
     Overwrite,
-    /// Its files replace the files that it names as removed. The others stay.
+    /// Adds files and removes those in [`Commit::removes`].
     Replace,
-    /// It undoes what earlier generations of its author's sink commit after its author's epoch,
-    /// whether that comes before or after it in the log.
+    /// Undoes the commits that earlier generations of the author's sink made after the author's
+    /// checkpoint, whether they precede or follow it in the log.
     RollBack,
 }
 
@@ -109,18 +110,19 @@ impl Change {
     }
 }
 
-/// One commit.
+/// A record of the commit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Commit {
-    /// `None` for the first one, which takes over the files that are there.
+    /// `None` for the first commit, which adopts the existing files.
     pub(crate) author: Option<Author>,
-    /// What it does.
+    /// The kind of commit.
     pub(crate) change: Change,
-    /// The files that it adds; none where it rolls back.
+    /// The added files. A rollback has none.
     pub(crate) files: Vec<TableFile>,
-    /// Where partitions are marked as time goes on, how far it was.
+    /// The times of the commit, if partitions are committed by time.
     pub(crate) times: Option<CommitTimes>,
-    /// Who had rolled back before it, where it replaces the table: with that, readers need no commit before it.
+    /// For a full overwrite, the authors of all earlier rollbacks, so that readers need no earlier
+    /// commit.
     pub(crate) roll_backs: Option<Vec<Author>>,
     /// The names of the files that a [`Change::Replace`] removes.
     pub(crate) removes: Vec<String>,
@@ -129,12 +131,12 @@ pub(crate) struct Commit {
     pub(crate) position: Option<u64>,
 }
 
-/// How far time was at a commit.
+/// The times that partition commits depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CommitTimes {
-    /// The clock's.
+    /// The wall-clock time of the commit.
     pub(crate) published_ms: TimestampMs,
-    /// That by which partitions are marked: the clock's, or the watermark.
+    /// The time that the partition commit trigger had reached: wall-clock time or the watermark.
     pub(crate) reached_ms: TimestampMs,
 }
 
@@ -145,7 +147,7 @@ impl Commit {
         Self { author, change, files, times: None, roll_backs: None, removes, position: None }
     }
 
-    /// Makes the commit with which a job goes back to its author's epoch.
+    /// Creates the commit that rolls a job back to the author's checkpoint.
     pub(crate) fn roll_back(author: Author) -> Self {
         Self::new(Some(author), Change::RollBack, Vec::new())
     }

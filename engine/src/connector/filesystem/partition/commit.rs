@@ -1,4 +1,5 @@
-//! Flink's options of committing partitions: when a partition is complete, and what marks it then.
+//! Flink's partition commit options, which say when a partition is complete and gets a success
+//! file.
 
 use std::collections::BTreeMap;
 
@@ -19,33 +20,33 @@ const PATTERN: &str = "partition.time-extractor.timestamp-pattern";
 const FORMATTER: &str = "partition.time-extractor.timestamp-formatter";
 const KNOWN: &[&str] = &[TRIGGER, DELAY, TIME_ZONE, KIND, NAME, EXTRACTOR, PATTERN, FORMATTER];
 
-/// What the options begin with that [`PartitionCommit::parse`] knows or refuses.
+/// The prefixes of the partition commit options.
 pub const PREFIXES: &[&str] = &["sink.partition-commit.", "partition.time-extractor."];
 
-/// When a partition is marked.
+/// When a partition is committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Trigger {
-    /// As its rows are published.
+    /// Whenever rows are published in it.
     Published,
-    /// When the clock is so much later than when its first rows were published.
+    /// When `delay_ms` has passed since its first rows were published.
     ProcessTime { delay_ms: i64 },
-    /// When the watermark is so much later than the time that its folders name.
+    /// When the watermark is more than `delay_ms` past the time in its directory names.
     PartitionTime { delay_ms: i64, pattern: Option<Pattern> },
 }
 
-/// What marks a partition, and when.
+/// The partition commit policy of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PartitionCommit {
-    /// The name of the file that is put into its folder.
+    /// The name of the file that marks a committed partition.
     pub(crate) success_file: String,
     pub(crate) trigger: Trigger,
 }
 
 impl PartitionCommit {
-    /// Reads the options; `None` where nothing marks partitions.
+    /// Parses the options. Returns `None` if no policy is set.
     ///
     /// # Errors
-    /// `Invalid` where they ask for another mark, or are none.
+    /// An option is invalid or unsupported.
     pub(crate) fn parse(options: &BTreeMap<String, String>) -> OptionResult<Option<Self>> {
         let get = |key: &str| options.get(key).map(String::as_str);
         let is_other = |key: &&String| {
@@ -78,22 +79,22 @@ impl PartitionCommit {
         Ok(Some(Self { success_file: name.to_owned(), trigger }))
     }
 
-    /// Tells whether it matters how far time is when a checkpoint is taken.
+    /// Returns whether the trigger depends on time.
     pub(crate) fn follows_time(&self) -> bool {
         self.trigger != Trigger::Published
     }
 
-    /// Tells whether that is the clock's time.
+    /// Returns whether the trigger depends on wall-clock time.
     pub(crate) fn follows_clock(&self) -> bool {
         matches!(self.trigger, Trigger::ProcessTime { .. })
     }
 
-    /// Returns the time after which a folder's partition is complete, by the watermark or by the
-    /// clock, which was at `begun_ms` when its first rows were published; `None` where it names no
-    /// time, so that it is complete when the job ends.
+    /// Returns the time after which a partition is complete. `begun_ms` is when its first rows were
+    /// published. Returns `None` if the partition's time is NULL, in which case it is complete when
+    /// the job ends.
     ///
     /// # Errors
-    /// `Invalid` where a partition names something else than a time.
+    /// `Invalid` if the partition's values are not a time.
     pub(crate) fn deadline(
         &self,
         folder: &str,
@@ -109,10 +110,11 @@ impl PartitionCommit {
         }
     }
 
-    /// Checks that the columns that partitions are named by give them a time.
+    /// Checks the policy against the partition columns.
     ///
     /// # Errors
-    /// `Invalid` where the pattern names another column.
+    /// The table has no partitions, the success file's name is invalid, or the pattern refers to
+    /// another column.
     pub(crate) fn check(&self, partition_by: &[&str]) -> OptionResult<()> {
         if partition_by.is_empty() {
             return Err(OptionError::about(KIND, "needs PARTITIONED BY"));
@@ -138,13 +140,13 @@ impl PartitionCommit {
     }
 }
 
-/// Tells whether partitions are marked by the watermark of what is written.
+/// Returns whether partition commits are triggered by the watermark.
 #[must_use]
 pub fn awaits_watermark(options: &BTreeMap<String, String>) -> bool {
     options.contains_key(KIND) && options.get(TRIGGER).is_some_and(|it| it == "partition-time")
 }
 
-/// Checks that a folder names a time, where that is asked for.
+/// Checks that a partition's values are a time, if the trigger needs one.
 pub(crate) fn check_folder(commit: Option<&PartitionCommit>, folder: &str) -> Result<()> {
     match commit {
         Some(commit) if !folder.is_empty() => commit.deadline(folder, 0).map(drop),

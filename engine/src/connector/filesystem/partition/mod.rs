@@ -1,4 +1,4 @@
-//! Partition folders: `column=value`, as Hive names them.
+//! Hive-style partition directories, named `column=value`.
 
 pub(crate) mod commit;
 pub(crate) mod partitioner;
@@ -9,7 +9,7 @@ use std::fmt::Write;
 /// The folder of rows whose value is null or empty.
 const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
 
-/// Returns the folder of a value.
+/// Returns the directory name for a column's value.
 pub(super) fn folder(column: &str, value: Option<&str>) -> String {
     let mut folder = escape(column);
     folder.push('=');
@@ -20,7 +20,7 @@ pub(super) fn folder(column: &str, value: Option<&str>) -> String {
     folder
 }
 
-/// Returns the columns and values that the folders of a file name.
+/// Parses the partition columns and values from the directories of a file's path.
 pub(super) fn values(path: &str) -> impl Iterator<Item = (String, Option<String>)> {
     let folders = path.rsplit_once('/').map_or("", |(folders, _)| folders);
     folders.split('/').filter_map(|folder| {
@@ -47,7 +47,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// Puts the characters in place of their codes, as in `%20`.
+/// Decodes percent escapes such as `%20`.
 pub(super) fn unescape(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

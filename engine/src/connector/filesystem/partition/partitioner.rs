@@ -1,4 +1,4 @@
-//! Sorts rows into partition folders.
+//! Splits batches by partition.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use hashbrown::HashMap;
 use crate::format::column_as_text;
 use crate::{Error, Result};
 
-/// Sorts rows into folders by their partition columns, which are then left out.
+/// Splits batches by their partition columns, and removes those columns.
 pub(crate) struct Partitioner {
     /// The partition columns, in the order of the folders.
     columns: Vec<usize>,
@@ -105,10 +105,10 @@ impl Partitioner {
     }
 }
 
-/// Returns the folder of a partition column that has the first of `values`, as in `day=2024-01-31`.
+/// Returns the directory name for the first of `values`, such as `day=2024-01-31`.
 ///
 /// # Errors
-/// `Compute` if the value cannot be written as text.
+/// `Compute` if the value cannot be formatted as a string.
 pub fn partition_folder(column: &str, values: &ArrayRef) -> Result<String> {
     column_as_text(values).and_then(|texts| folder_of_text(column, &texts, 0)).map_err(failed)
 }

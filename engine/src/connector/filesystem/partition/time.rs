@@ -1,4 +1,4 @@
-//! The time that the folders of a partition name.
+//! Extracts a partition's time from its directory names.
 
 use chrono::{NaiveDate, NaiveTime};
 
@@ -6,7 +6,7 @@ use super::commit::values;
 use crate::time::TimestampMs;
 use crate::{Error, Result};
 
-/// A text in which `$column` stands for the value of a partition's column.
+/// A template in which `$column` stands for the value of a partition column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pattern(String);
 
@@ -49,11 +49,11 @@ impl Pattern {
     }
 }
 
-/// Returns the time that a partition's folders name: the pattern's, else that of the first column.
-/// A partition of nulls has none.
+/// Returns a partition's time, from the pattern or else from the first column. Returns `None` if a
+/// value is NULL.
 ///
 /// # Errors
-/// `Invalid` where they name something else.
+/// `Invalid` if the values are not a time.
 pub(crate) fn of_folder(folder: &str, pattern: Option<&Pattern>) -> Result<Option<TimestampMs>> {
     let text = match pattern {
         Some(pattern) => pattern.fill(values(folder).collect()),

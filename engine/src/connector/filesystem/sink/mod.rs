@@ -1,4 +1,4 @@
-//! Writes a table's files.
+//! The `filesystem` sink.
 
 pub(crate) mod name_limits;
 mod part;
@@ -28,27 +28,27 @@ use crate::storage::Storage;
 use crate::time::ClockRef;
 use crate::{Error, Generation, JobId, OperatorId, Result};
 
-/// Writes a table's files: they are staged until a commit moves and names them.
+/// Writes a table's files. They are staged until a commit moves them into the table.
 #[derive(Debug)]
 pub struct FilesystemSink {
     id: OperatorId,
     options: Options,
     schema: SchemaRef,
     partition_by: Vec<usize>,
-    /// INSERT OVERWRITE: what the job writes appears, and replaces other files, when it ends.
+    /// Set for INSERT OVERWRITE, whose output appears and replaces other files when the job ends.
     overwrite: Option<Overwrite>,
     storage: Storage,
     clock: ClockRef,
-    /// What the last commit has found out.
+    /// The state cached by the last commit.
     known: Mutex<Option<CommitterState>>,
     warnings: Mutex<Vec<String>>,
 }
 
 impl FilesystemSink {
-    /// Makes the sink of a table.
+    /// Creates the sink of a table.
     ///
     /// # Errors
-    /// `Invalid` where an option is missing or wrong, or the format cannot hold a column.
+    /// `Invalid` if an option is missing or invalid, or the format does not support a column.
     pub fn new(spec: &SinkSpec, context: &ConnectorContext) -> Result<Self> {
         let SinkTarget::Connector { options, overwrite, partition_by, .. } = &spec.target else {
             return Err(Error::Internal("the client's sink is not a connector".to_owned()));
@@ -96,7 +96,7 @@ impl FilesystemSink {
         Ok(root)
     }
 
-    /// Returns the table's place, after checking that it is not a file.
+    /// Resolves the table's path and checks that it is not a file.
     async fn directory(&self) -> Result<TableRoot> {
         let root = self.root()?;
         if root.head(&root.path).await?.is_some() {

@@ -1,4 +1,4 @@
-//! A file of a table that is being written.
+//! A part file that is being written.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,10 +20,10 @@ use crate::{Error, Result};
 /// Files up to this size are put whole, larger ones in parts of it.
 const UPLOAD_BYTES: usize = 8 << 20;
 
-/// A file that is being written.
+/// A part file that is being written.
 pub(crate) struct Part {
     pub(crate) begun_at: Instant,
-    /// Its name until it is part of the table, relative to that.
+    /// The file's name until it is committed, relative to the table.
     staged: String,
     /// Its name in the table.
     name: String,
@@ -66,7 +66,7 @@ impl Part {
         self.content.waiting_bytes as u64 + self.encoder.held_bytes()
     }
 
-    /// Adds rows that lie in the spool, and returns how many bytes of such wait.
+    /// Queues spooled rows for encoding, and returns the total size of the queue.
     pub(crate) fn defer(&mut self, rows: Extent) -> u64 {
         self.deferred.push(rows);
         self.deferred_bytes += rows.bytes as u64;
@@ -90,13 +90,13 @@ impl Part {
         self.encoder.footer_bytes() + size_of_val(&*self.deferred)
     }
 
-    /// Frees its memory.
+    /// Moves buffered content to the spool to free memory.
     pub(crate) async fn spill(&mut self, spool: &mut Spool) -> Result<()> {
         self.content.push(self.encoder.flush()?);
         self.content.spill(spool).await
     }
 
-    /// Ends the file, which is durable then.
+    /// Finishes the file and makes it durable.
     pub(crate) async fn close(mut self, spool: &Spool) -> Result<Staged> {
         self.write(None, spool).await?;
         let Self { staged, name, rows, encoder, mut content, .. } = self;
@@ -106,7 +106,7 @@ impl Part {
     }
 }
 
-/// The bytes of a file on their way to its store.
+/// The encoded bytes of a file, buffered for upload.
 pub(crate) struct Content {
     /// Gets whole parts until the end, so that it keeps none in memory.
     upload: BufWriter,

@@ -1,4 +1,4 @@
-//! Flink's options of writing: when a file is followed by another.
+//! Flink's rolling policy options, which say when a sink starts a new file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,15 +8,14 @@ use crate::connector::options::{OptionError, OptionResult};
 const ROLLOVER: &str = "sink.rolling-policy.rollover-interval";
 const CHECK: &str = "sink.rolling-policy.check-interval";
 
-/// Returns after which time a file is followed by another; without an answer only its size and
-/// checkpoints end it. It is looked at with every batch, at least as often as the other interval
-/// asks for.
+/// Returns the age at which a new file is started, if one is set. The check interval is validated
+/// but not used, because the age is checked for every batch.
 pub(crate) fn rollover(options: &BTreeMap<String, String>) -> OptionResult<Option<Duration>> {
     duration(options, CHECK)?;
     duration(options, ROLLOVER)
 }
 
-/// Reads an option that is a length of time.
+/// Parses an option that is a positive duration.
 pub(crate) fn duration(
     options: &BTreeMap<String, String>,
     key: &str,

@@ -1,5 +1,4 @@
-//! Content that waits for its upload on this machine's disk, so that a table of many partitions
-//! needs no memory for each of them.
+//! Buffers pending output on local disk, so that a writer needs little memory per partition.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -13,8 +12,7 @@ use bytes::Bytes;
 
 use crate::{Error, Result, views};
 
-/// A file without a name in the directory for temporary ones. It is made when it is needed and goes
-/// with whoever has it.
+/// An anonymous temporary file. It is created on first use and deleted when it is dropped.
 #[derive(Default)]
 pub(crate) struct Spool {
     file: Arc<Mutex<Option<File>>>,
@@ -22,7 +20,7 @@ pub(crate) struct Spool {
     end: u64,
 }
 
-/// Where content lies in a spool.
+/// A byte range of a [`Spool`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Extent {
     start: u64,
@@ -30,7 +28,7 @@ pub(crate) struct Extent {
 }
 
 impl Spool {
-    /// Puts content away, which is one stretch then.
+    /// Appends content as one extent.
     pub(crate) async fn put(&mut self, content: Vec<Bytes>) -> Result<Extent> {
         let start = self.end;
         let bytes = content.iter().map(Bytes::len).sum();
@@ -47,7 +45,7 @@ impl Spool {
         Ok(Extent { start, bytes })
     }
 
-    /// Puts batches away, each of which is a stretch then.
+    /// Appends batches, one extent each.
     pub(crate) async fn put_rows(&mut self, batches: &[RecordBatch]) -> Result<Vec<Extent>> {
         let encode = |rows: &RecordBatch| {
             let mut writer = StreamWriter::try_new(Vec::new(), rows.schema_ref())?;
@@ -66,7 +64,7 @@ impl Spool {
         Ok(lengths.into_iter().map(next).collect())
     }
 
-    /// Returns the batches of such stretches.
+    /// Reads batches that [`put_rows`](Self::put_rows) wrote.
     pub(crate) async fn get_rows(&self, extents: Vec<Extent>) -> Result<Vec<RecordBatch>> {
         let mut batches = Vec::new();
         for content in self.get(extents).await? {
@@ -75,7 +73,7 @@ impl Spool {
         batches.into_iter().collect::<Result<_, _>>().map_err(unfit)
     }
 
-    /// Returns the content of stretches.
+    /// Reads the content of extents.
     pub(crate) async fn get(&self, extents: Vec<Extent>) -> Result<Vec<Bytes>> {
         if extents.is_empty() {
             return Ok(Vec::new());
@@ -92,7 +90,7 @@ impl Spool {
         .await
     }
 
-    /// Forgets all stretches.
+    /// Discards all extents.
     pub(crate) fn clear(&mut self) {
         self.end = 0;
     }

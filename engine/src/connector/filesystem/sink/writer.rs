@@ -30,23 +30,23 @@ use crate::{Epoch, Error, Result};
 pub(crate) const STAGING: &str = "_staging";
 /// The version of committables.
 const VERSION: u64 = 1;
-/// How much a writer holds in memory of all its open files, at most. Beyond it they wait on the disk of the
-/// machine, half of it at a time: less memory means more ways to the disk, and smaller row groups.
+/// The most memory that a writer uses for its open files. Above it, half is spilled to local disk.
+/// A lower limit means more spills and smaller row groups.
 const HELD_BYTES_MAX: u64 = 32 << 20;
-/// How many files keep their encoders between two writes. With more, rows are gathered first: an encoder takes
-/// more memory and time than the few rows that a batch has for it.
+/// The most open files that keep their encoders between writes. With more, rows are buffered first,
+/// because an encoder costs more memory and time than the few rows that a batch has for it.
 const ENCODERS_MAX: usize = 64;
-/// How much of a partition then waits on the disk until it is encoded, in bytes: each time makes a row group.
+/// How much of a partition is then spooled before it is encoded as one row group.
 const DEFERRED_BYTES: u64 = 4 << 20;
-/// How many files are ended side by side: with each comes a wait for its store.
+/// How many files are closed concurrently. Each waits for the store.
 const CLOSED_AT_ONCE: usize = 8;
 
-/// A file that is complete but not part of the table.
+/// A file that is complete but not yet committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Staged {
-    /// Its name now, relative to the table.
+    /// Its current name, relative to the table.
     pub(crate) name: String,
-    /// What it becomes.
+    /// The table file that it becomes.
     pub(crate) file: TableFile,
 }
 
@@ -63,11 +63,11 @@ impl Staged {
     }
 }
 
-/// What a writer makes ready.
+/// The content of a committable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Prepared {
     File(Staged),
-    /// How far time was, where it matters to partitions; `None` where the writer was idle.
+    /// The writer's watermark, if partition commits depend on time. `None` if the writer was idle.
     Time(Option<Watermark>),
 }
 
@@ -99,11 +99,11 @@ impl Prepared {
     }
 }
 
-/// Which files a writer makes.
+/// The parts of the names of a writer's files.
 pub(crate) struct Names {
     /// The folder of its staged files, relative to the table.
     pub(crate) staging: String,
-    /// What is unique to the writer among all that ever write the table.
+    /// A string that is unique among all writers that the table ever has.
     pub(crate) writer: String,
 }
 
@@ -205,7 +205,7 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Where files hold too much, frees half of the memory that they may, those first that hold most of it.
+    /// If the open files exceed the memory limit, spills the largest until they use half of it.
     async fn spill(&mut self) -> Result<()> {
         let mut held = self.held_bytes();
         if self.parts.len() < 2 || held <= self.held_bytes_max {

@@ -1,4 +1,4 @@
-//! The content of a text, block by block.
+//! Reads a text file or a pipe as a sequence of decompressed blocks.
 
 use std::ops::Range;
 
@@ -20,7 +20,7 @@ const FIRST_BLOCK_BYTES: u64 = 128 << 10;
 /// How much of a compressed file is decompressed at once: the decompressor may take less.
 const STEP_BYTES: usize = 64 << 10;
 
-/// Fetches and decompresses a text from a place in its content on.
+/// Fetches and decompresses a range of a text file, or a pipe.
 pub(crate) struct Blocks {
     origin: Origin,
     fetched: Bytes,
@@ -131,7 +131,7 @@ impl Blocks {
         })
     }
 
-    /// Returns the next block, or `None` at the end. Dropping the future loses nothing.
+    /// Returns the next block, or `None` at the end. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
         loop {
             let block = self.next_block().await?;
@@ -173,7 +173,7 @@ impl Blocks {
         Self::new(Origin::File(Box::new(file), None), Compression::None).ok()
     }
 
-    /// Tells whether nobody knows when the next block comes.
+    /// Returns whether the input is a pipe, whose next block can take arbitrarily long.
     pub(crate) fn is_live(&self) -> bool {
         matches!(self.origin, Origin::Input(..))
     }

@@ -1,4 +1,4 @@
-//! Reads a table's files, a split each, which readers may share.
+//! The `filesystem` source. Each file is a split, which several readers can share.
 
 mod blocks;
 pub(crate) mod pieces;
@@ -43,12 +43,12 @@ use crate::{Error, Result};
 #[derive(Debug)]
 pub struct FilesystemSource {
     options: Options,
-    /// What it reads in place of files.
+    /// The standard input or pipe, if the table is one.
     input: Option<Input>,
     table_schema: SchemaRef,
     schema: SchemaRef,
     predicates: Predicates,
-    /// The last three columns of a table of upserts, which say in which order its rows came.
+    /// The last three columns of an upsert table, which give the order of its rows.
     order_columns: Option<[String; 3]>,
     limit: Option<u64>,
     has_watermark: bool,
@@ -57,10 +57,10 @@ pub struct FilesystemSource {
 }
 
 impl FilesystemSource {
-    /// Makes the source of the columns in `spec.schema`.
+    /// Creates the source for the columns in `spec.schema`.
     ///
     /// # Errors
-    /// `Invalid` where an option is missing or wrong, or the format cannot hold a column.
+    /// `Invalid` if an option is missing or invalid, or the format does not support a column.
     pub fn new(spec: &SourceSpec, context: &ConnectorContext) -> Result<Self> {
         Ok(Self::from_spec(spec, context)?)
     }

@@ -1,4 +1,4 @@
-//! Cuts a file into pieces that are read side by side.
+//! Cuts a file into pieces that are read in parallel.
 
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ impl Pieces for FilePieces {
     }
 }
 
-/// A file that has been read to its end is one piece.
+/// The single, empty piece of a finished file.
 pub(crate) struct EndedPiece {
     pub(crate) id: String,
     pub(crate) position: Position,

@@ -1,4 +1,4 @@
-//! How far a file has been read, and which file it was.
+//! The checkpointed read position in a file, and the file's identity.
 
 use object_store::ObjectMeta;
 use serde_json::{Value, json};
@@ -10,43 +10,43 @@ use crate::{Error, Result};
 /// The newest version of a position that this release reads. Version 1 does not state its version.
 const VERSION: u64 = 1;
 
-/// How far a file has been read.
+/// The read position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Position {
-    /// Bytes of its content, for text.
+    /// For text, the offset in the decompressed content.
     pub(crate) byte: u64,
-    /// Lines, for text.
+    /// For text, the number of lines read.
     pub(crate) lines: u64,
-    /// Rows, for Parquet.
+    /// For Parquet, the number of the next row.
     pub(crate) row: u64,
-    /// The byte or the row before which reading ends, where it does before the file.
+    /// The byte or row at which reading stops, if that is before the end of the file.
     pub(crate) until: Option<u64>,
-    /// Whether that is all: the file is not needed any more.
+    /// Whether reading is finished, so that the file is no longer needed.
     pub(crate) ended: bool,
-    /// Which file it is; unknown in checkpoints of old.
+    /// The version of the file. Old checkpoints lack it.
     pub(crate) file: Option<Version>,
-    /// Which file it is where that grows.
+    /// The identity of the file, if it is followed.
     pub(crate) log: Option<LogId>,
-    /// Whether it is taken to grow no more, so that its last line needs no end.
+    /// Whether a followed file is assumed complete, so that its last line needs no line break.
     pub(crate) is_closed: bool,
-    /// Where its rows stand among those of other files.
+    /// The rank of the file in the order of the table's rows.
     pub(crate) rank: i64,
 }
 
-/// What tells a file that grows from another one, whatever their names.
+/// Identifies a followed file, regardless of its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LogId {
     /// See [`TableRoot::identity_of`](crate::connector::filesystem::table_root::TableRoot::identity_of).
     pub(crate) identity: String,
-    /// What comes before the position.
+    /// The bytes before the position.
     pub(crate) tail: Option<Tail>,
     /// Where the text begins, after the NUL bytes that truncation may leave.
     pub(crate) start: u64,
-    /// What comes before `until` in lines that were just found. Checkpoints do not have it.
+    /// The bytes before `until`, for lines that were just discovered. Checkpoints do not store it.
     pub(crate) end: Option<Tail>,
 }
 
-/// What tells a file from another one under its name.
+/// Distinguishes a file from one that replaces it under the same name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Version {
     bytes: u64,
@@ -60,7 +60,7 @@ impl Position {
         Self { file: Some(Version::of(file)), ..Self::default() }
     }
 
-    /// Reads the form that goes into checkpoints.
+    /// Decodes a position from a checkpoint.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let invalid = || Error::Restore {
             what: format!("source position {text}"),
@@ -85,7 +85,7 @@ impl Position {
         })
     }
 
-    /// Writes that form.
+    /// Encodes the position for a checkpoint.
     pub(crate) fn print(&self) -> String {
         let Self { byte, lines, row, until, ended, file, log, is_closed, rank } = self;
         let file = file.as_ref().map(Version::to_json);
@@ -124,8 +124,7 @@ impl Position {
         self.file.as_ref().is_some_and(|it| it.etag.is_some() && *it == Version::of(file))
     }
 
-    /// Refuses to go on with a file that is not the one that the position is in; `name` is for
-    /// people.
+    /// Fails if `found` is not the file that the position refers to. `name` is used in the message.
     pub(crate) fn check(&self, found: &ObjectMeta, name: &str) -> Result<()> {
         let Some(expected) = &self.file else { return Ok(()) };
         let found = Version::of(found);

@@ -1,4 +1,4 @@
-//! Conditions that are met by the rows of Parquet files that are read, and by the folders they are in.
+//! Predicate pushdown for Parquet tables, including partition pruning.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::format::{Format, Predicate};
 use crate::function::EQUAL_NANS;
 use crate::{Error, Result};
 
-/// What a condition consists of, beside columns and constants.
+/// The operators that a pushed-down predicate may use.
 const COMPARISONS: &[Operator] = &[
     Operator::Eq,
     Operator::NotEq,
@@ -31,9 +31,8 @@ const COMPARISONS: &[Operator] = &[
     Operator::Or,
 ];
 
-/// Tells whether the source of a table applies a filter over its columns itself: what compares
-/// columns with constants, in Parquet files. Where a table has no end, what is left out shows how far
-/// time is.
+/// Returns whether a filter can be pushed down: it only compares columns and constants, and the
+/// table is bounded and in Parquet. An unbounded table needs all its rows to advance the watermark.
 #[must_use]
 pub fn enforces(table: &TableOptions, filter: &Expr) -> bool {
     let is_parquet = |options: &Options| options.format == Format::Parquet;
@@ -63,7 +62,7 @@ fn is_comparison(expr: &Expr, schema: &Schema) -> bool {
     }
 }
 
-/// What the rows of a table meet.
+/// The predicates that were pushed down to a source.
 #[derive(Debug)]
 pub(crate) struct Predicates {
     /// Over the table's columns.
@@ -71,11 +70,11 @@ pub(crate) struct Predicates {
     table_schema: SchemaRef,
 }
 
-/// What is left of conditions for the rows of one file.
+/// What remains of the predicates for one file, given its partition values.
 pub(crate) enum InFile {
-    /// No row is wanted.
+    /// No row can match.
     None,
-    /// All are that meet this, where there is something.
+    /// The rows that match this predicate, or all rows if there is none.
     Rows(Option<Predicate>),
 }
 
@@ -86,7 +85,7 @@ impl Predicates {
         Self { filters, table_schema: Arc::clone(table_schema) }
     }
 
-    /// Puts in what the folders of a file say of its rows.
+    /// Substitutes a file's partition values into the predicates.
     pub(crate) fn in_file(&self, known: &[(String, ScalarValue)]) -> Result<InFile> {
         let failed = |error| Error::compute("compare what folders are called", error);
         let mut left = Vec::new();

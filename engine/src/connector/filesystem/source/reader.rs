@@ -24,13 +24,13 @@ use crate::{Error, Result};
 /// How many skipped rows of a file are logged.
 const LOGGED_ROWS: u64 = 5;
 
-/// What to read from a file.
+/// The options, columns and predicates with which a file is read.
 pub(crate) struct ReadRequest<'a> {
     pub(crate) options: &'a Options,
     pub(crate) table_schema: &'a SchemaRef,
     pub(crate) schema: &'a SchemaRef,
     pub(crate) predicates: &'a Predicates,
-    /// The names of the columns for the rank, the file and the place of a row, if the table has them.
+    /// The names of the order columns (rank, file and position), if the table has them.
     pub(crate) order_columns: Option<&'a [String; 3]>,
 }
 
@@ -69,7 +69,7 @@ impl Projection {
     }
 }
 
-/// What all readers of a file go by.
+/// The state that all readers of a file share.
 pub(crate) struct FileContext {
     name: String,
     projection: Projection,
@@ -85,7 +85,7 @@ impl FileContext {
         self.sort_out(oversized.filter(|_| self.on_error == OnError::Fail).as_slice())
     }
 
-    /// Fails because of rows that do not fit, or logs the first of them.
+    /// Fails on the first malformed row, or logs the first few if they are skipped.
     fn sort_out(&self, malformed: &[Malformed]) -> Result<()> {
         for Malformed { line, reason } in malformed {
             if self.on_error == OnError::Fail {
@@ -102,20 +102,20 @@ impl FileContext {
     }
 }
 
-/// A file of which it is known what to read.
+/// A file that has been opened for a [`ReadRequest`].
 pub(crate) struct OpenFile {
     pub(crate) parts: Arc<FileContext>,
     pub(crate) rows: Opened,
 }
 
-/// Its rows from a position on.
+/// The content of an open file, from a position on.
 pub(crate) enum Opened {
     Text(Arc<TextLayout>, TextContent),
     Parquet(Arc<ParquetFile>),
 }
 
 impl OpenFile {
-    /// Opens a file of the table at `root`, or returns `None` where none of its rows is wanted.
+    /// Opens a file of the table at `root`. Returns `None` if partition pruning excludes it.
     pub(crate) async fn open(
         root: &TableRoot,
         meta: ObjectMeta,
@@ -290,7 +290,7 @@ fn lacking(
     declared.iter().filter(is_lacking).map(null).collect()
 }
 
-/// A file that has been read to its end: it need not be there any more.
+/// The reader of a finished file, which need not exist any more.
 pub(crate) struct EndedReader(pub(crate) Position);
 
 #[async_trait]
@@ -347,10 +347,10 @@ fn folder_values(
     Ok(values)
 }
 
-/// Tells which columns are read from the file, and where each wanted one comes from.
+/// Returns the source of each requested column, and the columns to read from the file.
 ///
-/// Where rows that do not fit are left out, all columns are read: which rows there are must not
-/// depend on the columns that a query looks at.
+/// If malformed rows are skipped, all columns are read, so that the set of rows does not depend on
+/// the columns that a query uses.
 fn plan(known: &[(String, ScalarValue)], wanted: &ReadRequest<'_>) -> (Projection, SchemaRef) {
     let mut in_file = Vec::new();
     let origin = |field: &FieldRef| {

@@ -1,11 +1,11 @@
-//! What comes before a place in a file that grows.
+//! The fingerprint of the bytes before a position in a followed file.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::hash::hash_bytes;
 
-/// The last bytes that were read of a file, by which it is known again when it has grown.
+/// The length and hash of the last bytes that were read. They identify the file after it has grown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tail {
     pub(crate) bytes: usize,

@@ -1,4 +1,4 @@
-//! The content of a text file from a place on.
+//! A buffered cursor over the content of a text file.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -9,7 +9,7 @@ use futures::FutureExt;
 use super::blocks::Blocks;
 use crate::Result;
 
-/// What is in memory of a text, and where the rest comes from.
+/// The buffered blocks of a text file, and the source of the remaining ones.
 pub(crate) struct TextContent {
     blocks: VecDeque<Bytes>,
     /// How much of the first block has been taken.
@@ -42,7 +42,7 @@ impl TextContent {
         self.lines
     }
 
-    /// Returns what comes next, or `None` at the end. Dropping the future loses nothing.
+    /// Returns the next bytes without consuming them, or `None` at the end. Cancel safe.
     pub(crate) async fn peek(&mut self) -> Result<Option<&[u8]>> {
         if self.blocks.is_empty()
             && let Some(rest) = &mut self.rest
@@ -52,13 +52,12 @@ impl TextContent {
         Ok(self.blocks.front().map(|block| &block[self.taken..]))
     }
 
-    /// Returns what comes next, where that is known without waiting for it; at a live input, nobody
-    /// knows how long that would take.
+    /// Like [`peek`](Self::peek), but returns `None` instead of waiting.
     pub(crate) fn peek_at_once(&mut self) -> Option<Result<Option<&[u8]>>> {
         self.peek().now_or_never()
     }
 
-    /// Tells whether nobody knows when more comes.
+    /// Returns whether the input is a pipe, whose next block can take arbitrarily long.
     pub(crate) fn is_live(&self) -> bool {
         self.rest.as_ref().is_some_and(|rest| rest.is_live())
     }
@@ -73,7 +72,7 @@ impl TextContent {
         }
     }
 
-    /// Takes the next block. Dropping the future loses nothing.
+    /// Consumes the next block. Cancel safe.
     pub(crate) async fn block(&mut self) -> Result<Option<Bytes>> {
         let Some(bytes) = self.peek().await?.map(<[u8]>::len) else { return Ok(None) };
         let block = self.blocks.front().map(|block| block.slice(self.taken..));

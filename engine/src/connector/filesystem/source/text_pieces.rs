@@ -1,4 +1,4 @@
-//! Cuts a text file into pieces that are read side by side.
+//! Cuts a text file at record boundaries into pieces that are read in parallel.
 
 use std::collections::VecDeque;
 
@@ -11,18 +11,18 @@ use crate::connector::PieceSize;
 use crate::format::{RECORD_BYTES_MAX, RecordEnds};
 use crate::{Error, Result};
 
-/// Whether a text is a followed log, whose position must stay between two records.
+/// Whether a file is a followed log, whose position must stay at a record boundary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Growth {
-    /// It is not followed.
+    /// The file is not followed.
     Fixed,
-    /// A record without an end is not a part of it yet.
+    /// The file may grow, so an unterminated last record is not read yet.
     Growing,
-    /// It was rotated and is complete.
+    /// The file was rotated and is complete.
     Closed,
 }
 
-/// Reads a text from its beginning to its end, once, and cuts it behind records.
+/// Reads a text file once, sequentially, and cuts it at record boundaries.
 pub(crate) struct TextPieces {
     content: TextContent,
     growth: Growth,
@@ -92,8 +92,8 @@ impl TextPieces {
         }
     }
 
-    /// Cuts the next piece off, the first also of a text without content. If a record of a fixed text
-    /// does not end in time, the piece is all that remains. Dropping the future loses nothing.
+    /// Returns the next piece. An empty file has one empty piece. If a record of a file that is not
+    /// followed exceeds the size limit, the piece is the rest of the file. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<TextContent> {
         let wanted = self.wanted_bytes();
         // It reads on until there is more than the piece, to know whether it is the last.

@@ -22,25 +22,24 @@ use crate::format::{
 use crate::storage::{Input, Storage};
 use crate::{Error, Result};
 
-/// A CSV or JSON file, or a text that comes once.
+/// A CSV or JSON file, or a pipe in one of these formats.
 pub(crate) struct TextFile<'a> {
     pub(crate) origin: TextOrigin<'a>,
     pub(crate) options: &'a Options,
 }
 
-/// Where a text comes from.
+/// The source of a [`TextFile`].
 pub(crate) enum TextOrigin<'a> {
     File(&'a TableRoot, ObjectMeta),
     Input(&'a Storage, &'a Input),
 }
 
-/// How the rows of a CSV file are laid out, which its first line decides: the same whenever it is
-/// asked for again.
+/// The fields of a CSV file. They depend only on its first line, so every reader gets the same
+/// layout.
 pub(crate) struct CsvLayout {
     /// The names of the fields.
     pub(crate) names: Vec<String>,
-    /// Whether it was found out that the first line is a header, so that columns which it does not
-    /// name are null.
+    /// Whether the header was auto-detected, in which case columns that it lacks are NULL.
     pub(crate) lets_columns_lack: bool,
     first: FirstRecord,
     is_header: bool,
@@ -50,7 +49,7 @@ pub(crate) struct CsvLayout {
 /// What has been looked at of a text, and the rest.
 type Begin = (Bytes, Blocks);
 
-/// How the rows of a text file are read, wherever reading begins.
+/// How the records of a text file are decoded, from any position.
 pub(crate) struct TextLayout {
     format: TextFormat,
     schema: SchemaRef,
@@ -263,7 +262,7 @@ impl TextRows {
         self.content.memory_bytes() + self.decoder.memory_bytes()
     }
 
-    /// Returns the next rows, or `None` at the end. Dropping the future loses nothing.
+    /// Returns the next rows, or `None` at the end. Cancel safe.
     pub(crate) async fn read(&mut self, file: &FileContext) -> Result<Option<Decoded>> {
         if self.ended {
             return Ok(None);

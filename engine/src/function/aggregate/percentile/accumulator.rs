@@ -1,4 +1,4 @@
-//! The values of a group, from which a percentile can be read after every change.
+//! The percentile accumulator. It supports retraction and can be evaluated after every change.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

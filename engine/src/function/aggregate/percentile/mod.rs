@@ -1,4 +1,4 @@
-//! PERCENTILE_CONT and MEDIAN, interpolated between exact neighbours.
+//! Exact PERCENTILE_CONT and MEDIAN, with linear interpolation between neighboring values.
 
 mod accumulator;
 mod sorted_values;
@@ -28,7 +28,7 @@ pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
     vec![Arc::new(AggregateUDF::from(percentile)), Arc::new(AggregateUDF::from(median))]
 }
 
-/// `PERCENTILE_CONT(fraction) WITHIN GROUP (ORDER BY number)`, of numbers of any type a DOUBLE.
+/// `PERCENTILE_CONT(fraction) WITHIN GROUP (ORDER BY number)`. The result is always a DOUBLE.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Percentile {
     signature: Signature,
@@ -120,7 +120,7 @@ impl AggregateUDFImpl for Median {
     }
 }
 
-/// With one digit more the middle of two decimals has a value.
+/// Adds a digit to a decimal type, so that it can hold the midpoint of two values.
 fn halved(data_type: &DataType) -> DataType {
     match data_type {
         DataType::Decimal128(precision @ 0..38, scale) => {
@@ -161,7 +161,8 @@ fn fraction_of(expr: &Arc<dyn PhysicalExpr>) -> Result<Fraction> {
     }
 }
 
-/// A fraction as it is written, in decimal digits: 0.9 is nine tenths, which no DOUBLE is.
+/// A fraction as the exact decimal that the user wrote: 0.9 is nine tenths, which no DOUBLE
+/// represents.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Fraction {
     numerator: i128,

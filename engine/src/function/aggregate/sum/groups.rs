@@ -1,4 +1,4 @@
-//! Sums of many groups.
+//! The vectorized SUM accumulator for many groups.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
-//! SUM of whole numbers and decimals, held wider than it is: only what is emitted has to fit.
+//! SUM of integers and decimals. The running total is wider than the result, so only emitted values
+//! have to fit the result type.
 //!
-//! DataFusion's sums wrap around, and so would those of partitions and slices that together fit
-//! their type. Of other types SUM is DataFusion's.
+//! DataFusion's sums wrap around on overflow, and so would partial sums of partitions and slices
+//! whose total fits. Other types use DataFusion's SUM.
 
 mod groups;
 mod single;

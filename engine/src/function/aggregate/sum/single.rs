@@ -1,4 +1,4 @@
-//! The sum of one group, also of one that slides over its rows.
+//! SUM accumulators for one group or window frame.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +94,7 @@ where
     }
 }
 
-/// Adds up values `T` in a total `W`, each value once however often it comes.
+/// Adds up the distinct values `T` in a total `W`.
 pub(super) struct DistinctSum<T: ArrowPrimitiveType, W> {
     /// How often each value is there.
     counts: BTreeMap<T::Native, u64>,

@@ -1,3 +1,5 @@
+//! Tests of SUM.
+
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array};
 use arrow::datatypes::Schema;
 use datafusion::logical_expr::EmitTo;

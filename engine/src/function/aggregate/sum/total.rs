@@ -1,4 +1,4 @@
-//! What sums are held in, and how they become results.
+//! The types of running totals, and their checked conversion to results.
 
 use std::sync::Arc;
 
@@ -13,10 +13,11 @@ use datafusion::error::{DataFusionError, Result};
 use super::WRAPPING_SUM;
 use crate::wording::type_sql;
 
-/// Sums of decimals of more digits are held in 256 bits. Of fewer, 10¹⁴ are needed to fill 128.
+/// Decimals with more digits are summed in 256 bits. With this many, it takes 10¹⁴ rows to overflow
+/// 128 bits.
 const NARROW_DIGITS: u8 = 24;
 
-/// Returns the type that sums of a type are held in, `None` where sums are as wide as results.
+/// Returns the type of the running total for an argument type, or `None` if it is the result type.
 pub(crate) fn total_type(kind: &DataType) -> Option<DataType> {
     match kind {
         DataType::Int64 | DataType::UInt64 => {
@@ -32,9 +33,9 @@ pub(crate) fn total_type(kind: &DataType) -> Option<DataType> {
     }
 }
 
-/// A type that sums are held in.
+/// The type of a running total.
 pub(crate) trait Total: DecimalType {
-    /// Returns a sum in 128 bits, `None` where it needs more.
+    /// Returns the total in 128 bits, or `None` if it does not fit.
     fn narrow(sum: Self::Native) -> Option<i128>;
 }
 
@@ -50,7 +51,7 @@ impl Total for Decimal256Type {
     }
 }
 
-/// How sums become results.
+/// Converts running totals to the result type of a SUM.
 #[derive(Debug, Clone)]
 pub(crate) struct SumResult {
     /// What the sum is called in messages.
@@ -60,13 +61,13 @@ pub(crate) struct SumResult {
 }
 
 impl SumResult {
-    /// Makes results of a type for a call of this function, which is called `name`.
+    /// Creates the converter for a call of `function`. Messages refer to the call as `name`.
     pub(crate) fn new(function: &str, name: &str, data_type: &DataType) -> Self {
         let (name, data_type) = (name.to_owned(), data_type.clone());
         Self { name, data_type, wraps: function == WRAPPING_SUM }
     }
 
-    /// Returns the type that sums are held in, by the digits behind their point.
+    /// Returns the data type of the totals, which have the scale of the result.
     pub(super) fn held_in<W: Total>(&self) -> DataType {
         let scale = match self.data_type {
             DataType::Decimal128(_, scale) => scale,
@@ -75,10 +76,10 @@ impl SumResult {
         W::TYPE_CONSTRUCTOR(W::MAX_PRECISION, scale)
     }
 
-    /// Turns sums, of groups that have any, into results.
+    /// Converts totals to results. NULL stays NULL.
     ///
     /// # Errors
-    /// The first sum that does not fit the type of results.
+    /// A total does not fit the result type.
     pub(crate) fn column<W: Total>(&self, sums: &PrimitiveArray<W>) -> Result<ArrayRef> {
         match self.data_type {
             DataType::Int64 => self.converted::<W, Int64Type>(sums, |sum| {

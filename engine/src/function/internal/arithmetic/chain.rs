@@ -1,6 +1,7 @@
-//! Chains of + and -, or of * and /: one call however long they are.
+//! Evaluates a chain of `+` and `-`, or of `*` and `/`, as one call.
 //!
-//! What is nested is typed again at every level and shipped within bounds; a chain is neither.
+//! Nested expressions are typed again at every level, and their depth is limited in shipped plans.
+//! A chain has neither problem.
 
 use std::sync::Arc;
 
@@ -16,14 +17,14 @@ use super::{Arithmetic, result_type, step};
 pub use crate::wording::function_names::CHECKED_CHAIN;
 use crate::wording::function_names::chain_operator;
 
-/// Writes the operators of a chain, for its first argument.
+/// Encodes operators as the first argument of [`CHECKED_CHAIN`].
 #[must_use]
 pub fn chain_operators(operators: &[Arithmetic]) -> Expr {
     let written: String = operators.iter().map(|it| it.operator().to_string()).collect();
     lit(written)
 }
 
-/// Reads the operators of a chain from its first argument.
+/// Decodes the first argument of [`CHECKED_CHAIN`].
 #[must_use]
 pub fn operators_of_chain(written: &ScalarValue) -> Option<Vec<Arithmetic>> {
     let operator = |symbol| chain_operator(symbol).and_then(Arithmetic::of_symbol);

@@ -1,4 +1,4 @@
-//! Decimals: Arrow's arithmetic, and a check that results have no more digits than their type.
+//! Decimal arithmetic: Arrow's kernels, plus a check that each result fits its precision.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use datafusion::physical_expr_common::datum::apply;
 
 use super::Arithmetic;
 
-/// What a quotient has behind the point beyond what its dividend has.
+/// How much the scale of a quotient exceeds that of its dividend.
 const QUOTIENT_DIGITS: i8 = 4;
 
 /// Computes a result for each row.
@@ -50,10 +50,10 @@ pub(super) fn compute(
     })
 }
 
-/// Returns the type of results.
+/// Returns the result type.
 ///
 /// # Errors
-/// Products with more digits behind the point than there are.
+/// The scale of a product exceeds the maximum.
 pub(super) fn result_type(
     arithmetic: Arithmetic,
     left: &DataType,
@@ -80,10 +80,10 @@ fn quotient_type((precision, scale): (u8, i8), divisor_scale: i8) -> (u8, i8) {
     (precision.saturating_add_signed(more_digits).min(DECIMAL128_MAX_PRECISION), to_scale)
 }
 
-/// Negates each row. Decimals have as many digits below zero as above.
+/// Negates each row. This cannot overflow, because the range of a decimal is symmetric.
 ///
 /// # Errors
-/// Values that are no decimals.
+/// The operand is not a decimal.
 pub(super) fn negate(operand: &ColumnarValue) -> Result<ColumnarValue> {
     match operand {
         ColumnarValue::Array(array) => {
@@ -165,7 +165,7 @@ fn checked(results: ArrayRef) -> Result<ArrayRef, ArrowError> {
     Ok(results)
 }
 
-/// Computes a result for each row with twice the digits on the way.
+/// Computes each row with 256-bit intermediate values.
 fn compute_wide(
     arithmetic: Arithmetic,
     left: &Decimal128Array,

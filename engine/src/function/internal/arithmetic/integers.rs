@@ -1,7 +1,7 @@
-//! Whole numbers of all widths.
+//! Checked arithmetic for integers of all widths.
 //!
-//! Results are computed wrapped, for rows that are null too, while one bit remembers whether any
-//! did not fit: such loops have no branches. Only where the bit is set are rows looked at.
+//! The loops compute wrapping results for all rows, including NULLs, and accumulate one overflow
+//! flag, so they have no branches. Individual rows are examined only if the flag is set.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use datafusion::logical_expr::ColumnarValue;
 
 use super::Arithmetic;
 
-/// A result as it is wrapped, and whether it does not fit.
+/// Operations that return the wrapped result and whether it overflowed.
 trait Integer: ArrowNativeTypeOp + std::fmt::Display {
     fn add(self, other: Self) -> (Self, bool);
     fn subtract(self, other: Self) -> (Self, bool);
@@ -105,10 +105,10 @@ pub(super) fn compute(
     with_type!(data_type, of(arithmetic, left, right))
 }
 
-/// Computes what is zero with each row's value.
+/// Subtracts each row from zero.
 ///
 /// # Errors
-/// The first row whose result does not fit: the least number has no counterpart.
+/// A result overflows, as it does for the minimum of a signed type.
 pub(super) fn negate(operand: &ColumnarValue, data_type: &DataType) -> Result<ColumnarValue> {
     let zero = ColumnarValue::Scalar(ScalarValue::new_zero(data_type)?);
     with_type!(data_type, of(Arithmetic::Negate, &zero, operand))

@@ -1,9 +1,10 @@
-//! Names within long chains of operators.
+//! Keeps the planning time of long operator chains linear.
 //!
-//! DataFusion makes the name of an operation, which is its whole text, where it asks for a column
-//! of it, and of each operation below as well: for a sum of 800 terms that are 320,000 terms, each
-//! time. A function in between, whose name is short, ends the text. Types are found in the same way, up
-//! to a cast, which has its type written on it: times and texts have theirs from the beginning.
+//! Whenever DataFusion needs the field of an operation, it prints the operation and each one below
+//! it as names. For a sum of 800 terms that prints 320,000 terms each time. An identity function
+//! with a short name, inserted at intervals, cuts the names off. Type derivation recurses in the
+//! same way and stops at a cast, so links of strings, dates and timestamps, whose types are already
+//! final, also get a cast.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -17,13 +18,13 @@ use datafusion::logical_expr::{
     ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-/// The function that returns its argument. It is dropped once chains have become calls.
+/// The name of the identity function. The planner removes it once chains have become calls.
 pub const LINK: &str = "link";
 
-/// How many operations one name consists of.
+/// The number of operations between two links.
 const OPERATIONS: usize = 32;
 
-/// Links the left side of an operation where it is a long chain.
+/// Wraps the left operand of an operator in a link if it is a long chain.
 #[derive(Debug)]
 pub(crate) struct Links;
 

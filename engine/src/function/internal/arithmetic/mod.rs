@@ -1,9 +1,9 @@
-//! Arithmetic of whole numbers and decimals that fails where a result does not fit its type.
+//! Integer and decimal arithmetic that fails on overflow.
 //!
-//! The planner puts these functions in the place of operators, so that both engines have them and
-//! they keep their meaning when they are shipped, which is by name. People see the operators. A
-//! chain of one operator is one call, as is one of operators of one rank: messages are nested as
-//! deep as calls are, within bounds.
+//! The planner replaces operators with these functions, so that the streaming and batch engines
+//! agree and shipped plans, which refer to functions by name, keep the checks. Messages and EXPLAIN
+//! show the operators. A chain of operators of equal precedence becomes one call, because the
+//! nesting depth of a shipped expression is limited.
 
 mod chain;
 mod decimals;
@@ -33,7 +33,7 @@ pub(crate) use self::links::Links;
 pub(crate) use self::quotient::LongQuotients;
 use crate::wording::{function_names, type_sql};
 
-/// What is computed, and checked to fit.
+/// An arithmetic operation with an overflow check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Arithmetic {
     /// `a + b`
@@ -42,7 +42,7 @@ pub enum Arithmetic {
     Subtract,
     /// `a * b`
     Multiply,
-    /// `a / b`, of decimals.
+    /// `a / b`, for decimals.
     Divide,
     /// `-a`
     Negate,
@@ -51,14 +51,14 @@ pub enum Arithmetic {
 impl Arithmetic {
     const ALL: [Self; 5] = [Self::Add, Self::Subtract, Self::Multiply, Self::Divide, Self::Negate];
 
-    /// Returns the arithmetic that a function does.
+    /// Returns the operation that the function with this name performs.
     #[must_use]
     pub fn of(function: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|arithmetic| arithmetic.name() == function)
     }
 
-    /// Returns what an operator between two values of these types is, `None` where it needs no
-    /// check: whole numbers are divided with one already, and times have their own.
+    /// Returns the checked operation for an operator and its operand types, or `None` if it needs
+    /// no check. Integer division and date arithmetic are already checked.
     #[must_use]
     pub fn of_operator(op: Operator, left: &DataType, right: &DataType) -> Option<Self> {
         let integers = left.is_integer() && left == right;
@@ -67,7 +67,7 @@ impl Arithmetic {
         Self::of_symbol(op).filter(|_| is_checked)
     }
 
-    /// Returns what an operator is in a chain, whatever it is between.
+    /// Returns the operation for an operator, regardless of its operand types.
     #[must_use]
     pub const fn of_symbol(op: Operator) -> Option<Self> {
         match op {
@@ -79,7 +79,7 @@ impl Arithmetic {
         }
     }
 
-    /// Returns the name of the function that does it.
+    /// Returns the name of the function that performs the operation.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -91,7 +91,7 @@ impl Arithmetic {
         }
     }
 
-    /// Tells whether a chain may have both, computed from the left.
+    /// Returns whether both operations have the same precedence, so that one chain can hold them.
     #[must_use]
     pub const fn chains_with(self, other: Self) -> bool {
         use Arithmetic::{Add, Divide, Multiply, Subtract};
@@ -101,7 +101,7 @@ impl Arithmetic {
         )
     }
 
-    /// Returns its operator between two values; negation is between nothing and a value.
+    /// Returns the binary operator. For negation it is minus.
     #[must_use]
     pub const fn operator(self) -> Operator {
         match self {
@@ -112,7 +112,7 @@ impl Arithmetic {
         }
     }
 
-    /// Says that a result does not fit.
+    /// Returns the error for a result that does not fit its type.
     fn overflow(self, left: &str, right: &str, data_type: &DataType) -> DataFusionError {
         let right = if right.starts_with('-') { format!("({right})") } else { right.to_owned() };
         let computed = match self {

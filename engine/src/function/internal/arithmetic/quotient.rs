@@ -1,6 +1,7 @@
-//! Quotients that only the checked function can be asked for: DataFusion finds the type of an
-//! operator by letting Arrow divide nothing, which fails where a divisor has many digits behind the
-//! point, as the product of two prices has.
+//! Plans decimal divisions that DataFusion cannot type.
+//!
+//! DataFusion derives the type of a division by having Arrow divide empty arrays. That fails if the
+//! divisor has a large scale, as the product of two prices does.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, Operator, ScalarUDF};
 
 use super::{Arithmetic, Checked, is_decimal};
 
-/// Puts the function in the place of the operator before types are coerced.
+/// Replaces such a division with the checked function before type coercion.
 #[derive(Debug)]
 pub(crate) struct LongQuotients;
 
@@ -35,8 +36,8 @@ impl ExprPlanner for LongQuotients {
     }
 }
 
-/// Returns the quotient of decimals, if Arrow has no type for it. What else is wrong with an
-/// operand is told where the operator is looked at.
+/// Returns the checked call if Arrow cannot type the division. Other errors in the operands are
+/// reported later, when the operator is coerced.
 fn long_quotient(expr: &RawBinaryExpr, schema: &DFSchema) -> Option<Expr> {
     let right = expr.right.get_type(schema).ok().filter(is_decimal)?;
     let left = expr.left.get_type(schema).ok()?;

@@ -1,3 +1,5 @@
+//! Tests of checked arithmetic.
+
 use arrow::array::{ArrayRef, ArrowPrimitiveType, Decimal128Array, PrimitiveArray};
 use arrow::datatypes::{Int8Type, Int16Type, Int32Type, Int64Type, UInt64Type};
 use datafusion::common::ScalarValue;

@@ -1,6 +1,9 @@
-//! DataFusion's functions that make values as long as an argument says, kept from making one that
-//! does not fit into memory: failing to allocate it would end the process. And those of a place in
-//! an array, which fail on places that no array has.
+//! Limits the size of the values that a function can return.
+//!
+//! DataFusion allocates whatever an argument asks for, as in `REPEAT(s, n)`, and a failed
+//! allocation aborts the process. Rainstorm checks the size first and fails the query. It also
+//! clamps array indexes to 32 bits, because DataFusion fails on larger ones instead of treating
+//! them as out of bounds.
 
 pub(crate) mod estimate;
 
@@ -16,22 +19,22 @@ use self::estimate::ESTIMATED;
 use crate::batch::size::array_bytes;
 use crate::function::udf::{Integers, Strings, is_wrapped, with_invoke};
 
-/// The functions that count from one number to another.
+/// Functions that generate a series of numbers or times.
 const SERIES: &[&str] = &["generate_series", "range"];
 
-/// The functions; their second argument is a length.
+/// Functions whose second argument is a length.
 const WITH_LENGTH: &[&str] = &["array_repeat", "array_resize", "lpad", "repeat", "rpad"];
 
-/// The functions whose second and third arguments are places in an array.
+/// Functions whose second and third arguments are array indexes.
 const WITH_INDEX: &[&str] = &["array_element", "array_slice"];
 
-/// The most bytes that one value may have.
+/// The maximum size of one computed value, in bytes.
 pub const MAX_LENGTH: i64 = 100_000_000;
 
-/// The most bytes that the values of a batch may have together: their offsets are of 32 bits.
+/// The maximum total size of the values of a batch, which have 32-bit offsets.
 const BATCH_BYTES_MAX: i64 = i32::MAX as i64;
 
-/// Bounds a function, if it is one of these.
+/// Adds the checks to a function if it needs them.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if has_size_limit(udf.name()) || WITH_INDEX.contains(&udf.name()) {
         return with_invoke(call, udf);
@@ -194,7 +197,7 @@ fn from_zero(lengths: &ColumnarValue) -> Result<ColumnarValue> {
     each(lengths, |length| length.max(0))
 }
 
-/// Makes places that no array has the nearest ones that none has either and that are of 32 bits.
+/// Clamps array indexes to 32 bits. An index that is out of bounds stays so.
 fn of_an_array(places: &ColumnarValue) -> Result<ColumnarValue> {
     each(places, |place| place.clamp(i64::from(i32::MIN), i64::from(i32::MAX)))
 }
@@ -221,8 +224,8 @@ fn padded_bytes(text: &str, fill: &str, length: i64) -> i64 {
     padding.saturating_mul(widest as i64).saturating_add(kept)
 }
 
-/// Returns the bytes of each row's element that is repeated, or those of the one for all rows, as
-/// if texts were copied too: they are when rows are gathered.
+/// Returns the size of each row's element, or a single size for a scalar. String data is included,
+/// because it is copied when rows are concatenated.
 pub(crate) fn element_bytes(elements: &ColumnarValue) -> Result<Vec<i64>> {
     // Elements are picked by numbers that are as wide.
     const LEAST: usize = size_of::<u64>();

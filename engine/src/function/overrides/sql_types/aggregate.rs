@@ -1,4 +1,4 @@
-//! Aggregate functions with SQL's types.
+//! Casts the result of an aggregate function to a SQL type.
 
 use std::sync::Arc;
 

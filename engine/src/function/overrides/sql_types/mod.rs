@@ -1,8 +1,8 @@
-//! DataFusion's functions whose results have types that SQL lacks, given those that it has.
+//! Casts function results to SQL types.
 //!
-//! Arrow has unsigned numbers, times of four units and texts of three kinds; tables have one of
-//! each. A function that counts in UNSIGNED BIGINT would describe its column as one that no table
-//! can have.
+//! Some of DataFusion's functions return Arrow types that no table column can have, such as
+//! unsigned integers or times in nanoseconds. Rainstorm casts their results to the closest SQL
+//! type.
 
 mod aggregate;
 mod scalar;
@@ -38,22 +38,22 @@ const AGGREGATES: &[&str] = &["approx_distinct", "regr_count"];
 /// Window functions that return such types.
 const WINDOWS: &[&str] = &["dense_rank", "ntile", "rank", "row_number"];
 
-/// Returns a scalar function that returns SQL's types.
+/// Wraps a scalar function if its result needs the cast.
 pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     if SCALARS.contains(&udf.name()) { sql_scalar(udf) } else { udf }
 }
 
-/// Returns an aggregate function that returns SQL's types.
+/// Wraps an aggregate function if its result needs the cast.
 pub(crate) fn wrap_aggregate(udf: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
     if AGGREGATES.contains(&udf.name()) { sql_aggregate(udf) } else { udf }
 }
 
-/// Returns a window function that returns SQL's types.
+/// Wraps a window function if its result needs the cast.
 pub(crate) fn wrap_window(udf: Arc<WindowUDF>) -> Arc<WindowUDF> {
     if WINDOWS.contains(&udf.name()) { sql_window(udf) } else { udf }
 }
 
-/// Returns the type that tables have for values of a type.
+/// Returns the Arrow type that represents the SQL type closest to `data_type`.
 #[must_use]
 pub fn sql_type(data_type: &DataType) -> DataType {
     match data_type {
@@ -88,10 +88,10 @@ fn sql_field(field: &FieldRef) -> FieldRef {
     Arc::new(Field::clone(field).with_data_type(data_type))
 }
 
-/// Gives values the type that was planned for them.
+/// Casts values to their planned type.
 ///
 /// # Errors
-/// Values that the type does not have, such as a count beyond BIGINT.
+/// A value does not fit, such as a count beyond BIGINT.
 fn cast_to_planned(values: &ArrayRef, planned: &DataType) -> Result<ArrayRef, ArrowError> {
     if values.data_type() == planned {
         return Ok(Arc::clone(values));

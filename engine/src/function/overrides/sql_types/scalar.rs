@@ -1,4 +1,4 @@
-//! Scalar functions with SQL's types.
+//! Casts the result of a scalar function to a SQL type.
 
 use std::sync::Arc;
 

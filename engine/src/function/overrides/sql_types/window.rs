@@ -1,4 +1,4 @@
-//! Window functions with SQL's types.
+//! Casts the result of a window function to a SQL type.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Moments by the parts of their dates and times, in the calendar that holds today for all years.
+//! Date and time arithmetic in the proleptic Gregorian calendar.
 
 use std::fmt::Write;
 
@@ -33,7 +33,7 @@ pub(crate) const MONTHS: [&str; 12] = [
 pub(crate) const DAYS: [&str; 7] =
     ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
-/// A moment by the parts of its date and time.
+/// A timestamp, split into its calendar fields.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DateTimeParts {
     pub(crate) year: i64,
@@ -48,7 +48,7 @@ pub(crate) struct DateTimeParts {
 }
 
 impl DateTimeParts {
-    /// Takes a moment apart, in microseconds since 1970.
+    /// Splits a timestamp that is given in microseconds since 1970.
     pub(crate) fn new(micros: i64) -> Self {
         let days = micros.div_euclid(MICROS_PER_DAY);
         let of_day = micros.rem_euclid(MICROS_PER_DAY);
@@ -75,7 +75,7 @@ impl DateTimeParts {
         (self.days + 3).rem_euclid(7) as usize
     }
 
-    /// Returns year and number, from 1, of the week by ISO 8601: that of its Thursday.
+    /// Returns the ISO 8601 year and week number (from 1).
     pub(crate) fn iso_week(&self) -> (i64, i64) {
         let thursday = self.days - self.weekday() as i64 + 3;
         let (year, _, _) = civil_from_days(thursday);
@@ -88,7 +88,7 @@ impl DateTimeParts {
     }
 }
 
-/// Appends a number with zeros before it up to a width.
+/// Appends a number, padded with zeros to `width`.
 pub(crate) fn number(value: i64, width: usize, out: &mut String) {
     if (0..100).contains(&value) && width == 2 {
         // The bulk of all digits: two of them, without the formatter.
@@ -142,8 +142,10 @@ pub(crate) fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
     era * 146_097 + of_era - 719_468
 }
 
-/// Moves a time by months, of whose unit a day has so many. A day that the month has not becomes its last one, at the
-/// same time of day: so a later time may come out earlier, by less than a day.
+/// Adds months to a time in a unit of which a day has `per_day`.
+///
+/// A day that the target month lacks becomes its last day, at the same time of day. The function is
+/// therefore not monotonic: a later input may give a result that is earlier, by less than a day.
 pub(crate) fn months_later(time: i64, per_day: i64, months: i64) -> i128 {
     let (year, month, day) = civil_from_days(time.div_euclid(per_day));
     let months = year * 12 + i64::from(month) - 1 + months;
@@ -152,12 +154,14 @@ pub(crate) fn months_later(time: i64, per_day: i64, months: i64) -> i128 {
     i128::from(days) * i128::from(per_day) + i128::from(time.rem_euclid(per_day))
 }
 
-/// Returns how many units since 1970 numbers stand for, of which each row's one has `width`; null
-/// where either is. Parts of a unit go down, but where a DOUBLE counts wider ones: what it has
-/// behind the point is inexact, and the nearest unit is meant.
+/// Converts numbers to counts of `unit` since 1970, multiplying each row by its `width`. The result
+/// is NULL if the number or the width is.
+///
+/// Fractions of a unit are rounded down. The exception is a DOUBLE with a width above 1: its
+/// fraction is inexact, so it is rounded to the nearest unit.
 ///
 /// # Errors
-/// Numbers that are no time: infinite ones, and those that are too far from 1970.
+/// A number is not finite, or is outside the range of timestamps.
 pub(crate) fn counts_of_numbers(
     array: &ArrayRef,
     unit: TimeUnit,

@@ -1,4 +1,4 @@
-//! Functions that make times of texts and numbers, and that compare times.
+//! Functions that convert strings and numbers to dates and timestamps, and TIMESTAMPDIFF.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ const DOUBLE: DataType = DataType::Float64;
 /// Of any precision and scale.
 const DECIMAL: DataType = DataType::Decimal128(38, 0);
 
-/// Compiles a pattern of Java's that is a literal, so that a mistake in it is told at once.
+/// Compiles a literal Java pattern, so that a mistake in it is reported at planning time.
 pub(crate) const JAVA_PATTERN: Check = |pattern, _| JavaPattern::cached(pattern).map(drop);
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -67,7 +67,8 @@ fn timestamp_type(types: &[DataType]) -> DataType {
     }
 }
 
-/// Reads texts by a pattern, each a moment in microseconds; what does not fit is null.
+/// Parses strings by a pattern into microseconds since 1970. A string that does not match gives
+/// NULL.
 fn parse_timestamps(args: &ScalarFunctionArgs, mut append: impl FnMut(Option<i64>)) -> Result<()> {
     let (texts, patterns) = (Strings::new(args, 0)?, Strings::new(args, 1)?);
     let literal = match patterns {
@@ -85,7 +86,7 @@ fn parse_timestamps(args: &ScalarFunctionArgs, mut append: impl FnMut(Option<i64
     Ok(())
 }
 
-/// Returns an argument's moments in microseconds.
+/// Returns an argument as timestamps in microseconds.
 pub(crate) fn timestamps(args: &ScalarFunctionArgs, index: usize) -> Result<ArrayRef> {
     let array = args.args[index].to_array(args.number_rows)?;
     Ok(floor_cast(&array, &MICROS)?)

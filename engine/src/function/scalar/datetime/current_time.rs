@@ -1,4 +1,4 @@
-//! Functions of the current time.
+//! Functions of the current time, such as NOW and PROCTIME.
 
 use std::cell::Cell;
 use std::hash::{Hash, Hasher};
@@ -47,8 +47,8 @@ const FUNCTIONS: &[(&str, Part)] = &[
 const SECONDS_OF: &[&[DataType]] =
     &[&[TEXT], &[TEXT, TEXT], &[MILLIS], &[MICROS], &[NANOS], &[DataType::Date32]];
 
-/// Tells whether a function is one of the current time. All of them have one value per row,
-/// however often they are written.
+/// Returns whether a function reads the current time. All such calls give the same time for one
+/// row.
 #[must_use]
 pub fn is_current_time(name: &str) -> bool {
     FUNCTIONS.iter().any(|(known, _)| known.eq_ignore_ascii_case(name))
@@ -59,13 +59,13 @@ thread_local! {
     static BATCH_TIME: Cell<Option<TimestampMs>> = const { Cell::new(None) };
 }
 
-/// Computes on rows that were taken at a time, which is the current time for their expressions.
+/// Runs `compute` with the current time of all expressions on this thread fixed at `batch_time`.
 pub(crate) fn with_current_time<T>(batch_time: TimestampMs, compute: impl FnOnce() -> T) -> T {
     let _restored = Restored(BATCH_TIME.replace(Some(batch_time)));
     compute()
 }
 
-/// Sets the time back when it is dropped, also where an expression panics.
+/// Restores the previous time when it is dropped, also if an expression panics.
 struct Restored(Option<TimestampMs>);
 
 impl Drop for Restored {
@@ -89,8 +89,8 @@ pub(crate) fn functions(clock: &ClockRef) -> Vec<Arc<ScalarUDF>> {
     FUNCTIONS.iter().map(function).collect()
 }
 
-/// Returns the time at which rows were taken, outside of an operator the injected clock's. Volatile:
-/// it is never folded into a plan.
+/// Returns the time set by [`with_current_time`], or else the clock's. It is volatile, so that it
+/// is never constant-folded.
 #[derive(Debug)]
 struct CurrentTime {
     name: &'static str,

@@ -1,4 +1,4 @@
-//! Functions that write times as texts.
+//! Functions that format dates and times as strings.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::postgres_pattern::PostgresPattern;
 use crate::format::TimestampFormatter;
 use crate::function::udf::{SimpleUdf, Strings};
 
-/// The function that a cast of a timestamp to a text is.
+/// The name of the function that implements `CAST(timestamp AS STRING)`.
 pub const TIMESTAMP_TEXT: &str = "timestamp_text";
 
 const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
@@ -51,18 +51,17 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     ]
 }
 
-/// A pattern by which moments are written.
+/// A compiled pattern for formatting timestamps.
 pub(crate) trait Pattern {
-    /// Returns the length of the spans of time, aligned to 1970, within which all moments have the
-    /// same text.
+    /// Returns the length of the epoch-aligned periods within which all timestamps format alike.
     fn resolution_micros(&self) -> i64;
 
-    /// Appends the text of a moment, in microseconds since 1970.
+    /// Appends a timestamp that is given in microseconds since 1970.
     fn format(&self, micros: i64, out: &mut String);
 }
 
-/// Formats moments in microseconds, one pattern for all of them or one per row, which `compiled`
-/// makes of its text.
+/// Formats timestamps in microseconds, with one pattern for all rows or one per row. `compiled`
+/// compiles a pattern.
 fn format_timestamps<P: Pattern>(
     rows: usize,
     time: impl Fn(usize) -> Option<i64>,
@@ -158,7 +157,8 @@ fn from_unixtime(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     format_timestamps(args.number_rows, time, patterns, JavaPattern::cached)
 }
 
-/// TO_CHAR(time, PostgreSQL's pattern). One with a `%` is one of C's, which DataFusion has.
+/// TO_CHAR(time, PostgreSQL pattern). A pattern with a `%` is a `strftime` pattern, which
+/// DataFusion handles.
 fn to_char(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let patterns = Strings::new(args, 1)?;
     match patterns {

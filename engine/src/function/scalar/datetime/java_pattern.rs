@@ -1,4 +1,4 @@
-//! Java's patterns of dates and times, such as `yyyy-MM-dd HH:mm:ss.SSS`, compiled.
+//! Java date and time patterns, such as `yyyy-MM-dd HH:mm:ss.SSS`.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -35,10 +35,10 @@ thread_local! {
 }
 
 impl JavaPattern {
-    /// Returns a pattern, compiled once per thread while it is in use.
+    /// Compiles a pattern, or takes it from the thread's cache.
     ///
     /// # Errors
-    /// Where a letter is not one that is supported.
+    /// The pattern has an unsupported letter.
     pub(crate) fn cached(pattern: &str) -> Result<Rc<Self>> {
         COMPILED.with_borrow_mut(|compiled| compiled.get(pattern, Self::compile))
     }
@@ -74,8 +74,8 @@ impl JavaPattern {
         Ok(Self { items })
     }
 
-    /// Returns the moment that a text stands for, in microseconds since 1970; `None` where it
-    /// does not fit the pattern or is no date.
+    /// Parses a string into microseconds since 1970. Returns `None` if it does not match the
+    /// pattern or is not a valid date.
     pub(crate) fn parse(&self, text: &str) -> Option<i64> {
         let mut fields = ParsedFields::default();
         let mut rest = text;

@@ -1,4 +1,4 @@
-//! The parts of a moment that PostgreSQL's patterns ask for.
+//! The fields of PostgreSQL date and time patterns, and how each is formatted.
 
 use std::fmt::Write;
 
@@ -7,18 +7,18 @@ use super::calendar::{
     MONTHS, number,
 };
 
-/// A keyword with what stands before and after it.
+/// A keyword with its modifiers.
 #[derive(Debug)]
 pub(crate) struct Field {
     pub(crate) part: Part,
     pub(crate) case: Case,
-    /// Whether zeros or blanks fill it up, which `FM` turns off.
+    /// Whether the value is padded with zeros or spaces. `FM` turns this off.
     pub(crate) fill: bool,
     /// `TH` or `th` after a number.
     pub(crate) ordinal: Option<Case>,
 }
 
-/// How a word is written.
+/// The letter case of a name or suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Case {
     Upper,
@@ -26,14 +26,14 @@ pub(crate) enum Case {
     Title,
 }
 
-/// What of a moment a keyword stands for.
+/// The part of a timestamp that a keyword stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// The last so many digits of the year; 4 are all.
+    /// The last n digits of the year. 4 means all digits.
     Year(u8),
     /// The year with a comma before its last three digits.
     YearComma,
-    /// The same of the year to which the week belongs.
+    /// Like `Year`, for the ISO 8601 week-numbering year.
     IsoYear(u8),
     Century,
     Era,
@@ -43,7 +43,7 @@ pub(crate) enum Part {
     MonthName,
     MonthShort,
     Roman,
-    /// The week of the month, which begins with its first day.
+    /// The week of the month. The first week starts on the first day.
     WeekOfMonth,
     Week,
     IsoWeek,
@@ -59,16 +59,16 @@ pub(crate) enum Part {
     Hour24,
     Minute,
     Second,
-    /// So many digits of the second behind its point.
+    /// The first n fractional digits of the second.
     Fraction(u8),
     SecondOfDay,
     HalfOfDay,
     HalfOfDayDots,
     Zone,
-    /// The offset from UTC, of which all times here are.
+    /// The offset from UTC, which is always zero.
     Offset,
     OffsetMinutes,
-    /// Nothing: an instruction for reading.
+    /// `FX`, which only affects parsing and prints nothing.
     Exact,
 }
 
@@ -87,7 +87,7 @@ impl Part {
         matches!(self, Self::DayName | Self::DayShort | Self::MonthName | Self::MonthShort)
     }
 
-    /// Returns the length of the spans of time within which it is the same.
+    /// Returns the length in microseconds of the periods within which the part is constant.
     pub(crate) fn span(self) -> i64 {
         match self {
             Self::Fraction(_) => 1,
@@ -166,7 +166,7 @@ fn of_year(year: i64, digits: u8) -> (i64, usize) {
 }
 
 impl Field {
-    /// Appends what it is of a moment.
+    /// Appends this field of a timestamp.
     pub(crate) fn format(&self, time: &DateTimeParts, out: &mut String) {
         let start = out.len();
         if self.part == Part::YearComma {

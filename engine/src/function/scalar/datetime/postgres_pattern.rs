@@ -1,4 +1,4 @@
-//! PostgreSQL's patterns of dates and times, such as `YYYY-MM-DD HH24:MI:SS.MS`, compiled.
+//! PostgreSQL date and time patterns, such as `YYYY-MM-DD HH24:MI:SS.MS`.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -24,8 +24,8 @@ enum Item {
     Literal(String),
 }
 
-/// The keywords, those first that begin like others and are longer. All but those of names may be
-/// written in upper and in lower case.
+/// The keywords, each before any other that is its prefix. They may be in upper or lower case, and
+/// names of days and months also in title case.
 const KEYWORDS: &[(&str, Part)] = &[
     ("A.D.", Part::EraDots),
     ("A.M.", Part::HalfOfDayDots),
@@ -88,10 +88,10 @@ thread_local! {
 }
 
 impl PostgresPattern {
-    /// Returns a pattern, compiled once per thread while it is in use.
+    /// Compiles a pattern, or takes it from the thread's cache.
     ///
     /// # Errors
-    /// Where letters stand in it that mean nothing.
+    /// The pattern has unquoted letters that are not a keyword.
     pub(crate) fn cached(pattern: &str) -> Result<Rc<Self>> {
         COMPILED.with_borrow_mut(|compiled| compiled.get(pattern, Self::compile))
     }
@@ -126,7 +126,7 @@ impl PostgresPattern {
         Ok(Self { items })
     }
 
-    /// Tells whether it asks for parts of a date.
+    /// Returns whether the pattern has a date field.
     pub(crate) fn has_date(&self) -> bool {
         self.items.iter().any(|item| match item {
             Item::Field(field) => field.part.span() == MICROS_PER_DAY,

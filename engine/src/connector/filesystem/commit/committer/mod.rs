@@ -1,4 +1,4 @@
-//! Publishes what writers have staged: all of a checkpoint or nothing, and once.
+//! Publishes the staged files of a checkpoint, atomically and exactly once.
 
 mod overwriting;
 
@@ -22,28 +22,28 @@ use crate::{Error, Generation, OperatorId, Result};
 /// How many files are moved at once.
 const MOVES_AT_ONCE: usize = 8;
 
-/// Commits for one sink of a job.
+/// Performs the commits of one sink of a job.
 pub(crate) struct Committer<'a> {
     pub(crate) root: &'a TableRoot,
     pub(crate) sink: OperatorId,
     pub(crate) format: Format,
-    /// What marks partitions, and when.
+    /// The partition commit policy, if any.
     pub(crate) partitions: Option<&'a PartitionCommit>,
-    /// The clock's time.
+    /// The current wall-clock time.
     pub(crate) now_ms: TimestampMs,
 }
 
-/// What a sink knows of its table from one commit to the next: it reads all commits once.
+/// What a sink caches between commits, so that it reads the whole commit log only once.
 #[derive(Debug)]
 pub(crate) struct CommitterState {
     generation: Generation,
     end: LogEnd,
     partitions: Partitions,
-    /// The first attempt of which staged files may be there.
+    /// The oldest attempt that may still have staged files.
     attempt: Option<AttemptNumber>,
 }
 
-/// The partitions that are marked as time goes on.
+/// The partitions that get a success file once time passes their deadline.
 #[derive(Debug, Default)]
 struct Partitions {
     /// Those that the run has put files into, with the clock's time when that began.
@@ -53,7 +53,8 @@ struct Partitions {
 }
 
 impl Committer<'_> {
-    /// Appends the files of one checkpoint. `known` is what the commit before returned.
+    /// Appends the files of one checkpoint to the table. `known` is the result of the previous
+    /// call.
     pub(crate) async fn commit(
         &self,
         known: Option<CommitterState>,
@@ -96,7 +97,7 @@ impl Committer<'_> {
         Ok(known)
     }
 
-    /// Finds out what there is before the first commit of a run.
+    /// Reads the commit log before the first commit of a run.
     async fn look(&self, id: &CommitId) -> Result<CommitterState> {
         let log = CommitLog::list(self.root, Since::Beginning).await?;
         let mut known = Partitions::default();
@@ -114,8 +115,8 @@ impl Committer<'_> {
         Ok(CommitterState { generation, end, partitions: known, attempt: None })
     }
 
-    /// Packs commits where one was published that completes a pack. The commit stands whatever comes
-    /// of that: the next pack has what this one lacks.
+    /// Writes a pack if the published commit completes one. A failure does not affect the commit,
+    /// and the next pack covers what this one would have.
     async fn pack(&self, published: Option<u64>) {
         let Some(number) = published else { return };
         if let Err(error) = pack(self.root, number).await {
@@ -123,8 +124,8 @@ impl Committer<'_> {
         }
     }
 
-    /// Returns the files of one checkpoint, and how far time was then, by which partitions are
-    /// marked: all of them when the job ends, none where no writer knows a time.
+    /// Returns the staged files of a checkpoint, and the time by which partitions are committed.
+    /// That is the maximum when the job ends, and `None` if no writer has a watermark.
     fn prepared(
         &self,
         id: &CommitId,
@@ -146,7 +147,7 @@ impl Committer<'_> {
         Ok((staged, time))
     }
 
-    /// Takes back what the job published after a checkpoint that it goes back to.
+    /// Rolls back what the job published after the checkpoint that it is restored from.
     pub(crate) async fn roll_back(&self, id: &CommitId) -> Result<()> {
         let author = Author::new(id, self.sink);
         let mut log = CommitLog::list(self.root, Since::Beginning).await?;
@@ -164,7 +165,7 @@ impl Committer<'_> {
         Ok(())
     }
 
-    /// Makes the first commit, which takes over the files that are in the directory before it.
+    /// Builds the first commit, which adopts the files that are already in the directory.
     async fn first(&self) -> Result<Commit> {
         let all = self.root.list(&self.root.path).await?;
         let files = all.into_iter().filter(|(name, _)| !is_hidden(name));
@@ -190,8 +191,8 @@ impl Committer<'_> {
         Ok(Commit { times, ..Commit::new(Some(author), change, files) })
     }
 
-    /// Puts a mark into the partitions that are complete now: again into those that this commit
-    /// adds rows to, into others where there is none.
+    /// Writes the success file of each complete partition. It is rewritten if this commit adds rows
+    /// to the partition.
     async fn mark(
         &self,
         known: &mut Partitions,
@@ -250,9 +251,8 @@ impl Committer<'_> {
         Err(Error::storage(format!("move '{from}' to '{to}'"), error))
     }
 
-    /// Removes what the job leaves behind: lists of held files, and staged files of attempts that
-    /// came to nothing. What later generations make is left alone: this commit may be that of a
-    /// master that was taken for dead.
+    /// Deletes the job's overwrite records and the staged files of failed attempts. Files of later
+    /// generations are kept, because this may be running on a master that has been replaced.
     async fn clean_up(&self, id: &CommitId) -> Result<()> {
         self.delete(self.staged_before(id, (Generation(id.generation.0 + 1), 0)).await?).await?;
         self.delete_records(id).await
@@ -300,8 +300,8 @@ fn attempt_of_folder(folder: &str, job: &str) -> Option<AttemptNumber> {
     }
 }
 
-/// Returns how far time is for all writers that know it: idle ones do not hold it back. Those that
-/// have ended do not take it to the end while others may have rows again.
+/// Returns the minimum watermark of the writers that are not idle. Finished writers do not advance
+/// it to the maximum while an idle writer may still get rows.
 fn common_time(times: &[Option<Watermark>]) -> Option<Watermark> {
     let earliest = times.iter().flatten().min().copied()?;
     let is_idle = times.contains(&None);

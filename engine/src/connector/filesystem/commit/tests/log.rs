@@ -1,4 +1,4 @@
-//! Tables of many commits.
+//! Tests of tables with long commit logs.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! INSERT OVERWRITE beside other jobs, other files and system data.
+//! Tests of INSERT OVERWRITE with concurrent jobs, foreign files and system data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Partitions that are marked as time goes on.
+//! Tests of partition commits that are triggered by time.
 
 use std::sync::Arc;
 

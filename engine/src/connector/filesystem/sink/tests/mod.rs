@@ -1,4 +1,4 @@
-//! Tables of files, written and read back.
+//! Tests that write tables and read them back.
 
 mod rolling;
 

@@ -1,4 +1,4 @@
-//! Files that are followed by others, and marks of partitions.
+//! Tests of the rolling policy and of success files.
 
 use std::sync::Arc;
 

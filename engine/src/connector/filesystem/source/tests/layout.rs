@@ -1,4 +1,4 @@
-//! Headers that are found out, files that change while they are read, and wide rows.
+//! Tests of header detection, of files that change while they are read, and of wide rows.
 
 use super::{CSV, Files, JSON, PARQUET, read_split, write};
 use crate::connector::{Read, Source};

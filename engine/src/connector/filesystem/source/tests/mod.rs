@@ -1,4 +1,4 @@
-//! Tables of files, read.
+//! Tests of reading tables.
 
 mod layout;
 mod parquet_times;

@@ -1,4 +1,4 @@
-//! Times in Parquet files.
+//! Tests of timestamps in Parquet files.
 
 use std::sync::Arc;
 

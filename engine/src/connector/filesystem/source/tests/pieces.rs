@@ -1,4 +1,4 @@
-//! Files that are read in pieces.
+//! Tests of reading files in pieces.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Parquet files of which the rows are read that meet conditions.
+//! Tests of predicate pushdown into Parquet files.
 
 use std::sync::Arc;
 

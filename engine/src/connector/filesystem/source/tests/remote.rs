@@ -1,4 +1,4 @@
-//! Files of other machines.
+//! Tests of reading from remote stores.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Logs that are rotated by being copied and emptied, as with logrotate's `copytruncate`.
+//! Log rotation by copying and truncating, as with logrotate's `copytruncate`.
 
 use object_store::ObjectMeta;
 
@@ -9,7 +9,8 @@ use crate::Result;
 use crate::time::TimestampMs;
 
 impl LogFollower {
-    /// Where a log no longer has what was read of it and a copy has, goes on in that. The log is a new file then.
+    /// If a log has lost the content that was read and a copy has it, resumes in the copy. The log
+    /// then counts as a new file.
     pub(super) async fn follow_copy(
         &self,
         file: &ObjectMeta,

@@ -1,4 +1,4 @@
-//! Follows files that grow, such as logs.
+//! Follows files as they grow, as `tail -F` does.
 
 mod copies;
 mod guard;
@@ -39,18 +39,19 @@ use crate::{Error, Result};
 
 /// How much of what was appended is looked at for the end of a line.
 const LOOK_BYTES: u64 = 64 << 10;
-/// How long a log that was rotated away stays as it is before its last line is taken without an end: whoever
-/// writes it may not know yet.
+/// How long a rotated log must be unchanged before its unterminated last line is read. The writer
+/// may not have reopened its log yet.
 const CLOSED_AFTER: Duration = Duration::from_secs(5);
 
-/// Finds what was appended to files, and files that are new.
+/// Discovers appended data and new files.
 ///
-/// A file is known by its identity, so that a log which is renamed is read to its end under its new
-/// name, and the one that takes its place from its beginning. One that has become shorter begins
-/// anew, and what was not read of it comes from its copy, if it has one. What was read of a file must not change
-/// otherwise.
+/// Files are tracked by identity, not by name. A renamed log is read to its end under its new name,
+/// and its successor is read from the beginning. A truncated log is read from the beginning again,
+/// and its unread lines are taken from its copy, if there is one. Any other change to data that was
+/// already read is an error.
 ///
-/// A log and its rotated files are a *sequence*. The splits of a sequence are found oldest first.
+/// A log and its rotated files form a *sequence*. The splits of a sequence are returned oldest
+/// first.
 pub(crate) struct LogFollower {
     root: TableRoot,
     poller: Poller,
@@ -121,7 +122,7 @@ impl fmt::Debug for LogFollower {
 }
 
 impl LogFollower {
-    /// Follows the files of those `splits` that stand for unknown ones, and takes them out.
+    /// Restores the state from the placeholder splits, and removes them from `splits`.
     pub(crate) fn new(
         root: TableRoot,
         poller: Poller,
@@ -247,7 +248,7 @@ impl LogFollower {
         }
     }
 
-    /// Looks whether a file is still what was read of it, and whether a line has come.
+    /// Checks whether a file still has the content that was read, and whether it has a new line.
     async fn probe(&self, file: &ObjectMeta, position: &Position) -> Result<Probe> {
         if file.size < position.byte {
             return Ok(Probe::Changed);
@@ -270,7 +271,7 @@ impl LogFollower {
         Ok(if has_line { Probe::Lines } else { Probe::NoLine })
     }
 
-    /// Has a log go on in another file.
+    /// Continues a log in another file.
     fn move_log(&self, identity: &str, mut log: Log, file: &ObjectMeta) {
         let new = self.root.identity_of(file);
         if let Some(log) = &mut log.position.log {

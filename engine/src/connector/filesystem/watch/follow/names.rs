@@ -1,4 +1,4 @@
-//! What the names of rotated logs say.
+//! Interprets the names of rotated logs.
 
 use crate::format::Compression;
 

@@ -1,4 +1,4 @@
-//! The form in which a checkpoint keeps the positions of followed logs.
+//! The encoding of the positions of followed logs in a checkpoint.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 

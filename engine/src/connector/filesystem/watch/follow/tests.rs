@@ -1,4 +1,4 @@
-//! Logs that are read while they grow.
+//! Tests of following logs as they grow and rotate.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;

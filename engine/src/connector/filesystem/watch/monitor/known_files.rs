@@ -1,11 +1,12 @@
-//! The files of a monitored table that have been taken, and their form in a checkpoint.
+//! The files of a monitored table that have been discovered, and their encoding in a checkpoint.
 //!
-//! A file is twelve bytes there: the hash of its name and half the hash of its version, in base64.
-//! - Version 1 is that text alone. Files belong to shares by their names.
-//! - Version 2 is `{"version":2,"files":"…"}`. Files belong to shares by their versions, so that a
+//! Each file takes twelve bytes, in base64: the hash of its name and half the hash of its version.
+//!
+//! - Version 1 is that string alone. Files are assigned to shards by name.
+//! - Version 2 is `{"version":2,"files":"…"}`. Files are assigned to shards by version, so that a
 //!   renamed file stays with the worker that knows it.
 //!
-//! A job keeps the version that it began with, because each worker has only its own shares.
+//! A job keeps the version that it began with, because each worker has only its own shards.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -37,7 +38,7 @@ impl VersionHash {
     }
 }
 
-/// The taken files of one worker's shares.
+/// The discovered files of one worker's shards.
 #[derive(Debug, Default)]
 pub(crate) struct KnownFiles {
     shards: Vec<Shard>,
@@ -47,7 +48,7 @@ pub(crate) struct KnownFiles {
     files: BTreeMap<u64, VersionHash>,
 }
 
-/// The versions of the taken files whose names are gone.
+/// The versions of known files whose names are no longer listed.
 pub(crate) struct Vanished(HashSet<VersionHash>);
 
 impl Vanished {

@@ -1,4 +1,4 @@
-//! Looks out for new files of a table.
+//! Polls a table for new files.
 
 mod known_files;
 #[cfg(test)]
@@ -37,10 +37,10 @@ const TEMPORARY_SUFFIXES: [&str; 11] = [
 /// How long a file with such a suffix must stay unchanged before it is read under that name.
 const TEMPORARY_MS: i64 = 10 * 60 * 1000;
 
-/// What the splits begin with that stand for files which are not known: no path of a file does.
+/// The prefix of the ids of placeholder splits. No file path begins with it.
 const UNKNOWN: &str = "/new files/";
 
-/// A share in a table's files, by hashes of what they are known by. Each worker looks out for its own.
+/// A hash partition of a table's files. Each worker watches for the files of its own shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Shard {
     number: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
-    /// Into how many shares files are dealt whose rows nobody expects in the order of their times.
+    /// The number of shards if the rows need not be read in time order.
     const MANY: u64 = 16;
 
     /// Tells whether a file is of it.
@@ -56,7 +56,7 @@ impl Shard {
         hash % self.of == self.number
     }
 
-    /// Returns the split that stands for what is not known of it.
+    /// Returns the placeholder split that holds the shard's state.
     pub(crate) fn split(self, known: String) -> Split {
         Split { id: format!("{UNKNOWN}{} of {}", self.number, self.of), position: known }
     }
@@ -67,19 +67,20 @@ impl Shard {
     }
 }
 
-/// Returns the splits that stand for a table of which no file is known. With a watermark it has to be one:
-/// several workers would not find files at the same moment, and make each other's rows late.
+/// Returns the initial placeholder splits, which are one if `is_one`. A table with a watermark
+/// needs a single shard: workers would discover files at different times and make each other's rows
+/// late.
 pub(crate) fn unknown(is_one: bool) -> Vec<Split> {
     let of = if is_one { 1 } else { Shard::MANY };
     (0..of).map(|number| Shard { number, of }.split(String::new())).collect()
 }
 
-/// Tells whether some of these splits stand for what is not known.
+/// Returns whether any of these splits is a placeholder.
 pub(crate) fn has_shards(splits: &[SplitState]) -> bool {
     splits.iter().any(|state| Shard::of_split(&state.split).is_some())
 }
 
-/// Takes those splits out that stand for what is not known, and returns what is, by share.
+/// Removes the placeholder splits, and returns each one's shard and state.
 pub(crate) fn take_shards(splits: &mut Vec<SplitState>) -> Vec<(Shard, String)> {
     let shards = splits.extract_if(.., |state| Shard::of_split(&state.split).is_some());
     shards
@@ -94,10 +95,10 @@ pub(crate) fn malformed_shard(position: &str) -> Error {
     }
 }
 
-/// How much the time of day may differ from the time that has passed before somebody has set the clock.
+/// How far wall-clock time may deviate from elapsed time before the clock counts as adjusted.
 const DRIFT_MAX_MS: u64 = 1000;
 
-/// Looks at a table once in an interval.
+/// Schedules one poll per interval.
 pub(crate) struct Poller {
     clock: ClockRef,
     interval: Duration,
@@ -113,8 +114,8 @@ impl Poller {
         self.clock.instant()
     }
 
-    /// Waits for the next look and returns the time of day, unless the clock was set since the last one: then it does
-    /// not tell how long ago anything was.
+    /// Waits for the next poll and returns the wall-clock time. Returns `None` if the clock was
+    /// adjusted since the last poll, because file ages are then unreliable.
     pub(crate) async fn next(&self) -> Option<TimestampMs> {
         let last = *self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((last, _)) = last {
@@ -130,10 +131,10 @@ impl Poller {
     }
 }
 
-/// Looks for files that are not known, one interval after the other.
+/// Polls for new files.
 ///
-/// A file is taken once it has been left alone for an interval, so that none is read while it is
-/// being copied. After that it must not change, but it may be renamed.
+/// A file is read once it has been unchanged for an interval, so that it is not read while it is
+/// being copied. After that it may be renamed, but it must not change.
 pub(crate) struct DirectoryMonitor {
     root: TableRoot,
     poller: Poller,
@@ -156,7 +157,7 @@ impl std::fmt::Debug for DirectoryMonitor {
 }
 
 impl DirectoryMonitor {
-    /// Looks for the files of those `splits` that stand for unknown ones, and takes them out.
+    /// Restores the state from the placeholder splits, and removes them from `splits`.
     pub(crate) fn new(
         root: TableRoot,
         poller: Poller,

@@ -1,4 +1,4 @@
-//! Files that are added to a table while it is read.
+//! Tests of files that are added to a table while it is read.
 
 use std::path::Path;
 use std::sync::Arc;
