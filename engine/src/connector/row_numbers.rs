@@ -52,7 +52,7 @@ impl Stripe {
             next: number("next")?,
         };
         if stripe.block == 0 || stripe.split >= stripe.splits {
-            return Err(invalid("its numbers do not fit together"));
+            return Err(invalid("its numbers are inconsistent"));
         }
         Ok(stripe)
     }

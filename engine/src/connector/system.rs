@@ -118,9 +118,8 @@ impl Source for SystemSource {
     async fn open(&self, split: &Split) -> Result<Box<dyn SplitReader>> {
         if split.position != BEGIN && !self.follows {
             return Err(Error::Restore {
-                what: format!("table '{}' of the system", self.table),
-                reason: "it is another one by now, and has to be read from its beginning"
-                    .to_owned(),
+                what: format!("system table '{}'", self.table),
+                reason: "its content has changed, so it must be read from the beginning".to_owned(),
             });
         }
         let rows = self.storage.system()?.read(SystemScan {
@@ -186,11 +185,9 @@ impl SplitReader for SystemReader {
 fn chosen(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
     let column = |name: &String| {
         let known = rows.column_by_name(name);
-        known.ok_or_else(|| {
-            Error::Invalid(format!("the table of the system has no column '{name}'"))
-        })
+        known.ok_or_else(|| Error::Invalid(format!("the system table has no column '{name}'")))
     };
-    let failed = |error| Error::compute("read a table of the system", error);
+    let failed = |error| Error::compute("read a system table", error);
     let columns: Vec<ArrayRef> = schema
         .fields()
         .iter()
@@ -262,6 +259,6 @@ mod tests {
         assert!(matches!(numbers.open(&later).await, Err(Error::Restore { .. })));
         let mut other = source("x").open(&split).await.unwrap();
         let error = other.read().await.unwrap_err().to_string();
-        assert_eq!(error, "the table of the system has no column 'x'");
+        assert_eq!(error, "the system table has no column 'x'");
     }
 }

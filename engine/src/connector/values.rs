@@ -65,7 +65,7 @@ impl ValuesSource {
     pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         if let Some(filter) = spec.filters.first() {
             return Err(Error::Invalid(format!(
-                "connector 'values' does not enforce the filter {filter}"
+                "connector 'values' does not support the pushed-down filter {filter}"
             ))
             .into());
         }

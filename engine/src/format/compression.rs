@@ -86,7 +86,7 @@ impl Decompressor {
             Self::None => Ok(Vec::new()),
             Self::Gzip(decoder) => {
                 decoder.try_finish().map_err(|_| {
-                    let reason = "this is no gzip file, or its end is missing";
+                    let reason = "the file is not gzip, or it is truncated";
                     std::io::Error::new(ErrorKind::UnexpectedEof, reason)
                 })?;
                 Ok(std::mem::take(decoder.get_mut()))

@@ -23,7 +23,7 @@ pub(crate) fn check_type(format: &str, field: &Field) -> Result<()> {
         return Ok(());
     }
     Err(Error::Invalid(format!(
-        "column '{}' of type {} cannot be kept in {format}",
+        "column '{}' of type {} cannot be stored in {format}",
         field.name(),
         type_sql(field.data_type())
     )))

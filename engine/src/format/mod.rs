@@ -62,7 +62,7 @@ impl Format {
         match self {
             Self::Csv => check_type("csv", field),
             Self::Json if !keys_are_text(field.data_type()) => Err(Error::Invalid(format!(
-                "column '{}' of type {} cannot be kept in json: its keys are not STRING",
+                "column '{}' of type {} cannot be stored in json: its keys are not STRING",
                 field.name(),
                 type_sql(field.data_type())
             ))),

@@ -29,7 +29,7 @@ pub(super) fn map_leaves(
         (DataType::Map(..), DataType::Map(entries, sorted)) => {
             let map = array.as_map();
             let DataType::Struct(fields) = entries.data_type() else {
-                return Err(ArrowError::SchemaError("the entries of a map are rows".to_owned()));
+                return Err(ArrowError::SchemaError("map entries must be structs".to_owned()));
             };
             let values = map_struct_leaves(map.entries(), fields, simple)?;
             let (offsets, nulls) = (map.offsets().clone(), map.nulls().cloned());

@@ -249,7 +249,7 @@ impl<'a> Strings<'a> {
             ColumnarValue::Array(array) if *array.data_type() == DataType::Utf8View => {
                 Ok(Self::Array(array.as_string_view()))
             }
-            other => exec_err!("expected a text, not {}", other.data_type()),
+            other => exec_err!("expected a string, not {}", other.data_type()),
         }
     }
 

@@ -70,7 +70,7 @@ impl InputBlocks {
     pub(super) fn take(input: &Input) -> Result<Self> {
         let taken = |how: &str| {
             Error::Invalid(format!(
-                "the {input} {how} already: it comes only once, to one table of one query"
+                "the {input} {how} already: only one table of one query can read it"
             ))
         };
         if input.is_inherited()

@@ -282,11 +282,11 @@ impl ObjectStore for LocalStore {
             Outcome::Done(etag) => Ok(PutResult { e_tag: Some(etag), version: None }),
             Outcome::AlreadyExists => Err(object_store::Error::AlreadyExists {
                 path: location,
-                source: "a file of this name is there".into(),
+                source: "the file already exists".into(),
             }),
             Outcome::Changed => Err(object_store::Error::Precondition {
                 path: location,
-                source: "the file is not the one that was expected".into(),
+                source: "the file's etag does not match".into(),
             }),
         }
     }

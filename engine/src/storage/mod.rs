@@ -67,7 +67,7 @@ impl Storage {
     /// # Errors
     /// `Invalid` if there is none.
     pub(crate) fn system(&self) -> Result<&Arc<dyn SystemTables>> {
-        let none = || Error::Invalid("there are no tables of the system here".to_owned());
+        let none = || Error::Invalid("system tables are not available here".to_owned());
         self.system.as_ref().ok_or_else(none)
     }
 
@@ -80,8 +80,8 @@ impl Storage {
             return InputBlocks::take(input);
         }
         Err(Error::Invalid(format!(
-            "the {input} is that of a program that runs the query itself: `rainstorm run FILE.sql` \
-             or `rainstorm sql -c`, without --master"
+            "the {input} can be read only by a query that runs in the same process: use \
+             `rainstorm run FILE.sql` or `rainstorm sql -c`, without --master"
         )))
     }
 
@@ -95,7 +95,7 @@ impl Storage {
             .ok_or_else(|| Error::Invalid(format!("path '{url}' has no scheme such as file://")))?;
         let store = self.stores.get(scheme).ok_or_else(|| {
             let known = self.stores.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            Error::Invalid(format!("path '{url}': scheme '{scheme}' is none of {known}"))
+            Error::Invalid(format!("path '{url}': unknown scheme '{scheme}'; use one of {known}"))
         })?;
         let path = Path::parse(path.trim_matches('/'))
             .map_err(|error| Error::storage(format!("read the path '{url}'"), error.into()))?;

@@ -17,10 +17,10 @@ pub(super) fn described(path: &Path) -> std::io::Result<Option<String>> {
     }
     if !metadata.is_file() {
         let kind = kind(metadata.file_type());
-        return Ok(Some(format!("is {kind}, only files are read")));
+        return Ok(Some(format!("is {kind}, not a regular file")));
     }
     let endless = metadata.len() == 0 && has_content_without_length(path)?;
-    Ok(endless.then(|| "has a content without a length, only files are read".to_owned()))
+    Ok(endless.then(|| "has content but no length, so it is not a regular file".to_owned()))
 }
 
 /// Says whether the kernel makes a content up, as in /proc. An empty log may be written to or renamed

@@ -71,7 +71,7 @@ pub fn unless_jargon(message: String, instead: &str) -> String {
     if !has_jargon(&message) {
         return message;
     }
-    debug!(message, "a message is for programmers");
+    debug!(message, "replaced a message that exposes internals");
     instead.to_owned()
 }
 

@@ -74,7 +74,7 @@ pub(super) fn narrow(columns: &[Column], fields: &Fields) -> Result<Vec<Column>>
         .map(|field| {
             let known = columns.iter().find(|column| column.name == *field.name());
             let mut column = known.cloned().ok_or_else(|| {
-                Error::Internal(format!("column {} is not of the table", field.name()))
+                Error::Internal(format!("column {} is not in the table", field.name()))
             })?;
             if let (Values::Row(inner), DataType::Struct(fields)) =
                 (&column.values, field.data_type())
@@ -146,7 +146,7 @@ impl Column {
 
     fn decimals(&self, numbers: &[u64], min: i128, max: i128) -> Result<ArrayRef> {
         let (DataType::Decimal128(precision, scale), draws) = (&self.data_type, self.draws) else {
-            return Err(Error::Internal(format!("{} is no decimal", self.name)));
+            return Err(Error::Internal(format!("{} is not a decimal", self.name)));
         };
         let array = values::decimals(draws, numbers, min, max)
             .with_precision_and_scale(*precision, *scale)
@@ -164,7 +164,7 @@ impl Column {
 
     fn rows_of(&self, columns: &[Self], numbers: &[u64], now: TimestampMs) -> Result<ArrayRef> {
         let DataType::Struct(fields) = &self.data_type else {
-            return Err(Error::Internal(format!("{} is no row", self.name)));
+            return Err(Error::Internal(format!("{} is not a row", self.name)));
         };
         let arrays = columns.iter().map(|column| column.generate(numbers, now));
         let rows = StructArray::try_new_with_length(
@@ -184,7 +184,7 @@ impl Column {
         now: TimestampMs,
     ) -> Result<ArrayRef> {
         let DataType::List(item) = &self.data_type else {
-            return Err(Error::Internal(format!("{} is no array", self.name)));
+            return Err(Error::Internal(format!("{} is not an array", self.name)));
         };
         let values = element.generate(&entries(numbers, length), now)?;
         let offsets = OffsetBuffer::from_repeated_length(length, numbers.len());
@@ -202,7 +202,7 @@ impl Column {
         now: TimestampMs,
     ) -> Result<ArrayRef> {
         let DataType::Map(pair, sorted) = &self.data_type else {
-            return Err(Error::Internal(format!("{} is no map", self.name)));
+            return Err(Error::Internal(format!("{} is not a map", self.name)));
         };
         let DataType::Struct(fields) = pair.data_type() else {
             return Err(Error::Internal(format!("{} has no entries", self.name)));
@@ -273,7 +273,7 @@ impl Planner<'_, '_> {
     }
 
     fn null_rate(&self) -> OptionResult<f64> {
-        const EXPECTED: &str = "a share between 0 and 1";
+        const EXPECTED: &str = "a fraction between 0 and 1";
         let key = self.key("null-rate");
         let rate = self.options.number(&key, EXPECTED)?.unwrap_or(0.0);
         if (0.0..=1.0).contains(&rate) {
@@ -286,12 +286,12 @@ impl Planner<'_, '_> {
     fn sequence(&self, data_type: &DataType) -> OptionResult<Values> {
         let countable = data_type.is_numeric() || *data_type == DataType::Utf8View;
         if !countable {
-            let expected = "'random', since its type cannot count";
+            let expected = "'random', because the column's type has no sequence";
             return Err(OptionError::invalid_value(&self.key("kind"), "sequence", expected));
         }
         let bound = |option: &str| {
             let key = self.key(option);
-            self.options.number::<i64>(&key, "a whole number")?.ok_or_else(|| {
+            self.options.number::<i64>(&key, "an integer")?.ok_or_else(|| {
                 let message =
                     format!("option '{key}' is missing: a sequence needs a start and an end");
                 OptionError::new(OptionSubject::MissingKey(key.clone()), message)
@@ -394,7 +394,7 @@ impl Planner<'_, '_> {
     }
 
     fn integer(&self, least: i64, most: i64) -> OptionResult<Values> {
-        let (min, max) = self.bounds(least, most, "a whole number")?;
+        let (min, max) = self.bounds(least, most, "an integer")?;
         Ok(Values::Integer { min, max })
     }
 

@@ -51,12 +51,12 @@ impl DatagenSource {
     pub(crate) fn from_spec(spec: &SourceSpec, context: &ConnectorContext) -> OptionResult<Self> {
         if let Some(filter) = spec.filters.first() {
             return Err(Error::Invalid(format!(
-                "connector 'datagen' does not enforce the filter {filter}"
+                "connector 'datagen' does not support the pushed-down filter {filter}"
             ))
             .into());
         }
         let mut options = Options::new(&spec.options);
-        let seed = options.number("seed", "a whole number of at least 0")?.unwrap_or(0);
+        let seed = options.number("seed", "a non-negative integer")?.unwrap_or(0);
         let rows_per_second = options.positive("rows-per-second")?.unwrap_or(10_000);
         let number_of_rows = options.number("number-of-rows", "a number of rows")?;
         // All columns are looked at, also those that are not read: the options of each have to

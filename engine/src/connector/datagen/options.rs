@@ -33,7 +33,7 @@ impl<'a> Options<'a> {
 
     /// Returns an option as a whole number above 0.
     pub(super) fn positive(&self, key: &str) -> OptionResult<Option<u64>> {
-        const EXPECTED: &str = "a whole number of at least 1";
+        const EXPECTED: &str = "a positive integer";
         match self.number(key, EXPECTED)? {
             Some(0) => Err(OptionError::invalid_value(key, 0, EXPECTED)),
             number => Ok(number),
@@ -44,7 +44,7 @@ impl<'a> Options<'a> {
     pub(super) fn duration(&self, key: &str) -> OptionResult<Option<Duration>> {
         let Some(text) = self.text(key) else { return Ok(None) };
         parse_duration(text).map(Some).ok_or_else(|| {
-            OptionError::invalid_value(key, text, "a length of time such as '10 s' or '1 d'")
+            OptionError::invalid_value(key, text, "a duration such as '10 s' or '1 d'")
         })
     }
 

@@ -154,7 +154,7 @@ impl Options {
                 return Err(OptionError::invalid_value(
                     key,
                     other,
-                    &format!("nothing but '{fixed}'"),
+                    &format!("'{fixed}', the only supported value"),
                 ));
             }
         }
@@ -325,7 +325,7 @@ fn csv_style(options: &BTreeMap<String, String>) -> OptionResult<CsvStyle> {
 
 /// Refuses characters that cannot be told apart.
 fn check_style(style: &CsvStyle) -> OptionResult<()> {
-    let other = "another character than the field delimiter";
+    let other = "a character other than the field delimiter";
     let clash = |key: &str, byte: u8, expected: &str| {
         Err(OptionError::invalid_value(key, char::from(byte), expected))
     };
@@ -338,7 +338,7 @@ fn check_style(style: &CsvStyle) -> OptionResult<()> {
             return clash(
                 ESCAPE,
                 escape,
-                "another character than 0, n, r and t, which it is before",
+                "a character other than 0, n, r and t, which form escape sequences",
             );
         }
         _ => {}
@@ -349,7 +349,7 @@ fn check_style(style: &CsvStyle) -> OptionResult<()> {
             || style.escape == Some(*byte)
     };
     if style.null_literal.as_bytes().iter().any(is_special) {
-        let expected = "a text without delimiter, quote, escape character and line end";
+        let expected = "a string without the delimiter, quote, escape character or line breaks";
         return Err(OptionError::invalid_value("csv.null-literal", &style.null_literal, expected));
     }
     Ok(())
@@ -392,7 +392,7 @@ mod tests {
         assert!(escape("n").unwrap_err().contains("than 0, n, r and t"));
         let null = parse(&[("csv.escape-character", "\\"), ("csv.null-literal", "\\N")]);
         assert!(
-            null.unwrap_err().starts_with("option 'csv.null-literal' = '\\N': expected a text")
+            null.unwrap_err().starts_with("option 'csv.null-literal' = '\\N': expected a string")
         );
         assert!(parse(&[("csv.null-literal", "\\N")]).is_ok());
     }

@@ -137,7 +137,7 @@ impl TableRoot {
                 Err(missing) => gone = missing,
             }
         }
-        Err(Error::Invalid(format!("table at '{}' lacks its file '{gone}'", self.url)))
+        Err(Error::Invalid(format!("table at '{}' is missing its file '{gone}'", self.url)))
     }
 
     async fn try_files(&self, log: &mut CommitLog) -> Result<Result<Vec<ObjectMeta>, String>> {
@@ -184,7 +184,7 @@ impl TableRoot {
         let url = &self.url;
         let is_file = self.scheme == FILE;
         let no_choice = if url.contains('{') {
-            "; '{' and '}' are part of a name and give no choice of names"
+            "; '{' and '}' match literally and do not list alternatives"
         } else {
             ""
         };
@@ -231,7 +231,7 @@ impl TableRoot {
             Err(object_store::Error::NotSupported { source }) => {
                 Err(Error::Invalid(format!("'{}' {source}", self.display(path))))
             }
-            Err(error) => Err(Error::storage(format!("look at '{}'", self.display(path)), error)),
+            Err(error) => Err(Error::storage(format!("stat '{}'", self.display(path)), error)),
         }
     }
 

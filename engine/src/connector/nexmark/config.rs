@@ -56,7 +56,7 @@ impl Config {
             events: option(options, "events", "a number of events")?,
             rate: positive(options, "rate")?.unwrap_or(10_000),
             base_time_ms: base_time(options)?,
-            seed: option(options, "seed", "a whole number of at least 0")?.unwrap_or(0),
+            seed: option(options, "seed", "a non-negative integer")?.unwrap_or(0),
             rows_per_second: positive(options, "rows-per-second")?,
             group: positive(options, "out-of-order-group-size")?.unwrap_or(1),
             open: positive(options, "stays-open-ms")?.map(Duration::from_millis),
@@ -86,7 +86,7 @@ impl Config {
 }
 
 fn positive(options: &BTreeMap<String, String>, key: &str) -> OptionResult<Option<u64>> {
-    const EXPECTED: &str = "a whole number of at least 1";
+    const EXPECTED: &str = "a positive integer";
     match option(options, key, EXPECTED)? {
         Some(0) => Err(OptionError::invalid_value(key, 0, EXPECTED)),
         number => Ok(number),

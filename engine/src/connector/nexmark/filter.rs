@@ -23,7 +23,9 @@ impl Kinds {
         let mut kinds = [true; 3];
         for filter in filters {
             let wanted = wanted_kind(filter).ok_or_else(|| {
-                Error::Invalid(format!("connector 'nexmark' does not enforce the filter {filter}"))
+                Error::Invalid(format!(
+                    "connector 'nexmark' does not support the pushed-down filter {filter}"
+                ))
             })?;
             for (kind, kept) in kinds.iter_mut().enumerate() {
                 *kept &= wanted == kind as i64;

@@ -90,12 +90,12 @@ pub(crate) fn hint(
     match other {
         Some(other) if columns.len() > 1 => {
             let other = if *other == b'\t' { "\\t".to_owned() } else { char::from(*other).into() };
-            format!("if fields are separated by '{other}', say 'csv.field-delimiter' = '{other}'")
+            format!("if fields are separated by '{other}', set 'csv.field-delimiter' = '{other}'")
         }
         _ if taken_for_data && !names_some => {
             let columns = columns.join(", ");
             format!(
-                "if this line is a header ('csv.header'), it has other names than the columns, {columns}"
+                "if this line is a header ('csv.header'), its names differ from the columns {columns}"
             )
         }
         _ if taken_for_data => {
@@ -103,8 +103,8 @@ pub(crate) fn hint(
             let unnamed = unnamed.map(String::as_str).collect::<Vec<_>>().join(", ");
             format!("if this line is a header ('csv.header'), it does not name {unnamed}")
         }
-        _ if names_some => "call the table's columns what the first line does".to_owned(),
-        _ => "if the first line is no header, say 'csv.header' = 'false'".to_owned(),
+        _ if names_some => "name the table's columns as the first line does".to_owned(),
+        _ => "if the first line is not a header, set 'csv.header' = 'false'".to_owned(),
     }
 }
 
@@ -163,7 +163,7 @@ mod tests {
         assert!(delimiter("a;b|c", 3).ends_with("'csv.field-delimiter' = ';'"));
         assert!(delimiter("a;b|c|d", 3).ends_with("'csv.field-delimiter' = '|'"));
         assert!(delimiter("a\tb", 3).ends_with("'csv.field-delimiter' = '\\t'"));
-        assert!(delimiter("a;b", 1).ends_with("it has other names than the columns, c0"));
+        assert!(delimiter("a;b", 1).ends_with("its names differ from the columns c0"));
         assert!(hint(&names("c0 x"), &columns(2), STYLE, true).ends_with("it does not name c1"));
         assert!(hint(&names("c0 x"), &columns(2), STYLE, false).ends_with("the first line does"));
         assert!(hint(&names("a b"), &columns(3), STYLE, false).ends_with("'csv.header' = 'false'"));

@@ -276,7 +276,7 @@ mod tests {
     fn quotes_are_closed_and_end_their_field() {
         let (rows, malformed) = decode("1,\"x\"y,2\n2,\"x\"\"\",3\r\n3,\"\",\"4\"\r\n", "b STRING");
         assert_eq!(rows, ["x\"", ""]);
-        assert_eq!(malformed, ["1: field 2: there is text behind its closing quote"]);
+        assert_eq!(malformed, ["1: field 2: unexpected characters after its closing quote"]);
         let (rows, malformed) = decode("1,a,2\n2,\"x,3\n3,y,4\n4,z,5\n", "b STRING");
         assert_eq!(rows, ["a"]);
         assert_eq!(malformed, ["2: field 2: its quote is not closed"]);
@@ -290,7 +290,8 @@ mod tests {
             5,\"c\" \"d\",6\n6,\"e\"";
         let (rows, malformed) = decode(&format!("{content},7"), "b STRING");
         assert_eq!(rows, ["\"\"", "e"]);
-        let behind = |line| format!("{line}: field 2: there is text behind its closing quote");
+        let behind =
+            |line| format!("{line}: field 2: unexpected characters after its closing quote");
         assert_eq!(malformed, [1, 2, 3, 5].map(behind));
     }
 
@@ -310,8 +311,10 @@ mod tests {
         let (rows, malformed) = decode_styled(&style, content, "b STRING, c DOUBLE");
         let expected = ["{\"k\":1}|2.0", "a,b\\|3.0", "\n\"\t\0é|4.0", "a\nb|5.0", "y|8.0"];
         assert_eq!(rows, expected);
-        let expected =
-            ["6: expected 3 fields, found 2", "7: field 2: there is text behind its closing quote"];
+        let expected = [
+            "6: expected 3 fields, found 2",
+            "7: field 2: unexpected characters after its closing quote",
+        ];
         assert_eq!(malformed, expected);
         let (rows, malformed) = decode_styled(&style, "1,x,\\", "b STRING");
         assert_eq!(

@@ -206,7 +206,7 @@ impl Records {
             return &input[1..];
         }
         if !self.is_special[usize::from(byte)] || Some(byte) == self.escape {
-            self.complain("there is text behind its closing quote");
+            self.complain("unexpected characters after its closing quote");
             self.quoted = false;
         }
         self.state = State::Plain;

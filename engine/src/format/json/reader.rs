@@ -216,7 +216,7 @@ fn parse_numbers(decoded: &ArrayRef, field: &FieldRef) -> Result<ArrayRef, Arrow
         DataType::Map(entries, sorted) => {
             let map = decoded.as_map();
             let DataType::Struct(fields) = entries.data_type() else {
-                return Err(ArrowError::SchemaError("the entries of a map are rows".to_owned()));
+                return Err(ArrowError::SchemaError("map entries must be structs".to_owned()));
             };
             let values = parse_struct(map.entries(), fields, field)?;
             let (offsets, nulls) = (map.offsets().clone(), map.nulls().cloned());
@@ -316,7 +316,7 @@ fn in_our_words(reason: &str) -> String {
         let (found, what) = rest.split_once(" whilst parsing ")?;
         Some(format!("unexpected {found} in {what}"))
     };
-    let end = |what: &'_ str| Some(format!("the line ends inside of {what}"));
+    let end = |what: &'_ str| Some(format!("the line ends inside {what}"));
     let strip = |prefix| reason.strip_prefix(prefix);
     strip("whilst decoding field '")
         .and_then(field)
@@ -471,7 +471,7 @@ mod tests {
             "2: field 't': expected a single value, found []",
             "3: unexpected 'x' in value",
             "4: expected an object, found []",
-            "5: the line ends inside of object",
+            "5: the line ends inside object",
         ];
         assert_eq!(malformed, expected);
     }
@@ -498,7 +498,7 @@ mod tests {
         assert_eq!(rows, ["1", "8"]);
         let lines = malformed.iter().map(|row| row.split_once(':').unwrap().0).collect::<Vec<_>>();
         assert_eq!(lines, ["3", "4", "5", "6", "8"], "{malformed:?}");
-        assert_eq!(malformed[0], "3: the line ends inside of value");
+        assert_eq!(malformed[0], "3: the line ends inside value");
         assert_eq!(malformed[1], "4: field 'a': expected INT, found 'x'");
         assert_eq!(malformed[2], "5: there is more than one object");
     }

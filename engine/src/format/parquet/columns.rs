@@ -182,7 +182,7 @@ pub(crate) fn adapt(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arr
 /// Makes the entries of a map, whose fields go by position, have the wanted type.
 fn adapt_entries(entries: &StructArray, wanted: &FieldRef) -> Result<StructArray, ArrowError> {
     let DataType::Struct(fields) = wanted.data_type() else {
-        return Err(ArrowError::SchemaError("the entries of a map are rows".to_owned()));
+        return Err(ArrowError::SchemaError("map entries must be structs".to_owned()));
     };
     let column = |(column, field): (&ArrayRef, &FieldRef)| adapt(column, field.data_type());
     let columns = entries.columns().iter().zip(fields).map(column);

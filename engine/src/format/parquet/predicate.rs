@@ -36,7 +36,7 @@ impl Predicate {
         let read = read.map(|field| field.as_ref().clone().with_nullable(true));
         let schema = Arc::new(Schema::new(read.collect::<Vec<_>>()));
         let expr = reassign_expr_columns(expr, &schema)
-            .map_err(|error| Error::compute("prepare a condition on the rows of a file", error))?;
+            .map_err(|error| Error::compute("prepare a predicate for a file", error))?;
         Ok(Self { expr, schema })
     }
 

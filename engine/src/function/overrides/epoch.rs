@@ -72,7 +72,10 @@ impl ScalarUDFImpl for Epoch {
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
         let Some(first) = args.arg_fields.first().map(|field| field.data_type()) else {
-            return plan_err!("{} takes a number, a time or a text", self.name().to_uppercase());
+            return plan_err!(
+                "{} takes a number, a timestamp or a string",
+                self.name().to_uppercase()
+            );
         };
         let takes = first.is_numeric()
             || first.is_string()
@@ -158,7 +161,7 @@ mod tests {
         }
         for function in &functions[..4] {
             let error = run(function.name(), double(1e300)).expect_err("is refused").to_string();
-            assert!(error.contains("is no time: it is too far from 1970"), "{error}");
+            assert!(error.contains("is out of range for a timestamp"), "{error}");
         }
     }
 }

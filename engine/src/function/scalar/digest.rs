@@ -60,7 +60,7 @@ fn sha2(bits: i64, values: &ColumnarValue, rows: usize) -> Result<ArrayRef> {
         256 => crypto::sha256(),
         384 => crypto::sha384(),
         512 => crypto::sha512(),
-        _ => return exec_err!("SHA2 makes 224, 256, 384 or 512 bits, not {bits}"),
+        _ => return exec_err!("SHA2 length must be 224, 256, 384 or 512, not {bits}"),
     };
     let digests = function.invoke_with_args(ScalarFunctionArgs {
         args: vec![values.clone()],

@@ -39,7 +39,7 @@ impl ScalarUDFImpl for Element {
             None | Some(0) => Ok(None),
             Some(1) => Ok(Some(arrays.value_offsets()[row] as u32)),
             Some(more) => {
-                exec_err!("one value is expected of an array or a subquery that has {more}")
+                exec_err!("expected at most one value from an array or a subquery, found {more}")
             }
         };
         let places = (0..arrays.len()).map(place).collect::<Result<UInt32Array>>()?;

@@ -41,7 +41,7 @@ fn times(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let intervals = intervals.as_primitive_opt::<IntervalMonthDayNanoType>();
     let (Some(intervals), Some(numbers)) = (intervals, numbers.as_primitive_opt::<Int64Type>())
     else {
-        return exec_err!("expected an interval and a whole number");
+        return exec_err!("expected an interval and an integer");
     };
     let products: IntervalMonthDayNanoArray =
         try_binary(intervals, numbers, |interval, number| {

@@ -70,12 +70,12 @@ impl Extractor {
         match flags.unwrap_or_default() {
             "" => Self::new(pattern),
             flags if flags.contains('g') => {
-                exec_err!("REGEXP_MATCH gives the first match and takes no flag 'g'")
+                exec_err!("REGEXP_MATCH returns one match and cannot use the flag 'g'")
             }
             flags if flags.chars().all(|flag| FLAGS.contains(flag)) => {
                 Self::new(&format!("(?{flags}){pattern}"))
             }
-            flags => exec_err!("'{flags}' are no flags of a regular expression"),
+            flags => exec_err!("invalid regular expression flags '{flags}'"),
         }
     }
 
@@ -219,9 +219,11 @@ mod tests {
 
     #[test]
     fn flags_are_looked_at() {
-        for (flags, said) in
-            [("g", "takes no flag 'g'"), ("i)(", "are no flags"), ("q", "no flags")]
-        {
+        for (flags, said) in [
+            ("g", "cannot use the flag 'g'"),
+            ("i)(", "invalid regular expression flags"),
+            ("q", "invalid regular expression flags"),
+        ] {
             let args = vec![text("a"), text("a"), text(flags)];
             let error = call(&functions(), "regexp_match", args, 1).expect_err("is refused");
             assert!(error.to_string().contains(said), "{flags}: {error}");

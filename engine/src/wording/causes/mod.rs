@@ -42,7 +42,7 @@ pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
     ("rounded value exceeds precision {}:", Words("the rounded value has more than {0r} digits")),
     (
         "to {}: converted value exceeds the representable",
-        Words("the time is too far from 1970 for a {0}"),
+        Words("the value is out of range for {0}"),
     ),
     (
         "{} is too large to store in a Decimal{} of precision {}. Max",
@@ -64,97 +64,91 @@ pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
     ("Physical plan does not support logical expression {}", Made(place_of_expression)),
     (
         "Error parsing timestamp from {} using format {}: ",
-        Words("{0r} is no time by the pattern {1r}"),
+        Words("{0r} does not match the timestamp pattern {1r}"),
     ),
     ("Error parsing timestamp from {}: ", Words("cannot cast {0r} to TIMESTAMP")),
     ("Failed to parse '{}' as time", Words("cannot cast '{0r}' to TIME")),
     ("Error parsing '{}' as time", Words("cannot cast '{0r}' to TIME")),
-    ("Timestamp {} out of range", Words("the timestamp is too far from 1970")),
-    ("Timestamp out of range", Words("the timestamp is too far from 1970")),
+    ("Timestamp {} out of range", Words("timestamp out of range")),
+    ("Timestamp out of range", Words("timestamp out of range")),
     ("arrow_array::types::{}Type {}", Made(time_out_of_range)),
-    ("Date arithmetic overflow", Words("the date is too far from 1970")),
+    ("Date arithmetic overflow", Words("date out of range")),
     ("Invalid timezone \"{}\"", Words("there is no time zone '{0r}'")),
     ("Unable to represent {} as {} in a signed 32-bit", Words("an INTERVAL of {0r} is too long")),
     ("Unable to represent {} in a signed 32-bit", Words("an INTERVAL of {0r} is too long")),
-    ("Invalid input syntax for type interval: \"{}\"", Words("'{0r}' is no INTERVAL")),
+    ("Invalid input syntax for type interval: \"{}\"", Words("invalid INTERVAL '{0r}'")),
     ("regex parse error:{}", Made(regular_expression)),
     ("CompiledTooBig", Words("the regular expression is too large")),
     ("exceeds size limit", Words("the regular expression is too large")),
-    ("byte array offset overflow", Words("a text is too long")),
-    ("ncountered non UTF-8 data", Words("these bytes are no text in UTF-8")),
+    ("byte array offset overflow", Words("a string is too long")),
+    ("ncountered non UTF-8 data", Words("the bytes are not valid UTF-8")),
     (
         "string size overflow on repeat, max size is {}, but got {}",
-        Words("REPEAT would make a text of {1r} bytes, at most {0r} are possible"),
+        Words("REPEAT would produce a string of {1r} bytes; the limit is {0r}"),
     ),
     ("{} requested length {} too large, maximum allowed length is {}", Made(filled_text)),
-    ("invalid Unicode scalar value: {}", Words("there is no character with the number {0r}")),
-    ("negative count not allowed: {}", Words("SUBSTRING takes a length from 0, not {0r}")),
+    ("invalid Unicode scalar value: {}", Words("invalid Unicode code point {0r}")),
+    ("negative count not allowed: {}", Words("SUBSTRING length must not be negative, found {0r}")),
     ("Input range of {} contains out-of-domain", Words("{0r} is not defined for this value")),
-    ("Failed to decode value using {}: ", Words("this is no text in {0r}")),
-    ("Failed to decode from {}: ", Words("this is no text in {0r}")),
+    ("Failed to decode value using {}: ", Words("the string is not valid {0r}")),
+    ("Failed to decode from {}: ", Words("the string is not valid {0r}")),
     (
         "Encoding must be a scalar",
         Words("the encoding of ENCODE and DECODE must be a literal, such as 'hex'"),
     ),
     (
         "There is no built-in encoding named '{}', currently supported encodings are: {}",
-        Words("there is no encoding '{0r}', only {1r}"),
+        Words("unknown encoding '{0r}'; expected one of {1r}"),
     ),
     (
         "There is no built-in digest algorithm named '{}', currently supported algorithms are: {}",
-        Words("there is no digest '{0r}', only {1r}"),
+        Words("unknown digest '{0r}'; expected one of {1r}"),
     ),
     (
         "nsupported date_trunc granularity: '{}'. Supported values are: {}",
-        Words("DATE_TRUNC takes no '{0r}', only {1r}"),
+        Words("DATE_TRUNC has no unit '{0r}'; expected one of {1r}"),
     ),
-    ("field position must not be zero", Words("SPLIT_PART counts parts from 1, or from -1 back")),
+    ("field position must not be zero", Words("SPLIT_PART position must not be 0")),
     (
         "overlay start position must be at least 1: {}",
-        Words("OVERLAY begins at 1 or later, not {0r}"),
+        Words("OVERLAY position must be at least 1, not {0r}"),
     ),
-    ("DATE_BIN stride must be non-zero", Words("the length of DATE_BIN must not be 0")),
+    ("DATE_BIN stride must be non-zero", Words("the stride of DATE_BIN must not be 0")),
     (
         "ercentile value must be between 0.0 and 1.0 inclusive, {} is invalid",
-        Words("a percentile is from 0 to 1, not {0r}"),
+        Words("a percentile must be between 0 and 1, not {0r}"),
     ),
     ("{} value '{}' is out of range", Made(|of| Some(none_of(of[0], of[1])))),
     ("igest using dynamically decided method", Words("the method of DIGEST must be a literal")),
     ("date_part requires non-empty constant", Words("the unit of DATE_PART must be a literal")),
     ("Granularity of `{}` must be non-null", Words("the unit of {0u} must be a literal")),
     ("{} delimiter must be a string literal", Words("the separator of {0u} must be a literal")),
-    ("{}() requires {} to be 1", Words("{0u} takes a {1r} from 1")),
+    ("{}() requires {} to be 1", Words("{0u} {1r} must be at least 1")),
     ("ange too large to materialize", Words("the array would be too long")),
-    ("step can't be 0 for function", Words("the step of an array's numbers must not be 0")),
-    ("date range less than 1 day", Words("the step between dates is a day or more")),
+    ("step can't be 0 for function", Words("the step of a series must not be 0")),
+    ("date range less than 1 day", Words("the step between dates must be at least one day")),
     ("array_slice got invalid stride: 0", Words("the step of a slice must not be 0")),
     ("second parameter of {} expects DESC or ASC", Words("{0u} takes 'ASC' or 'DESC'")),
     ("map key must be unique, duplicate key found: {}", Words("the map has the key {0r} twice")),
     ("map key cannot be null", Words("a key of a map must not be NULL")),
     (
         "ound unmasked nulls for non-nullable StructArray field {}",
-        Words("'{0q}' inside is NOT NULL and gets NULL"),
+        Words("NULL in the NOT NULL field '{0q}'"),
     ),
-    (
-        "non-nullable StructArray child: Field { \"{}\"",
-        Words("'{0r}' inside is NOT NULL and gets NULL"),
-    ),
-    ("on-nullable field of {}Array", Words("an element that is NOT NULL gets NULL")),
+    ("non-nullable StructArray child: Field { \"{}\"", Words("NULL in the NOT NULL field '{0r}'")),
+    ("on-nullable field of {}Array", Words("NULL in a NOT NULL element")),
     (
         "calar subquery returned more than one row",
-        Words("a subquery that stands for one value returns several rows"),
+        Words("a scalar subquery returned more than one row"),
     ),
     ("Unsupported data type {} for function {}", Made(unsupported_type)),
     ("{} does not support type{}", Made(named_unsupported_type)),
     ("{}Accumulator for ({} --> {})", Words("{0u} does not take {1}")),
-    ("{} decimal_places {} is out of supported", Words("{0u} takes no {1r} digits")),
+    ("{} decimal_places {} is out of supported", Words("{0u} cannot use {1r} decimal places")),
     ("{} does not support: {}", Made(no_such_part)),
     ("{} expects array arguments, got {}", Words("{0u} takes ARRAYs, not {1}")),
-    ("make_map requires an even number", Words("MAP takes keys and values in turn")),
-    (
-        "named_struct requires",
-        Words("NAMED_STRUCT takes names, each a literal, and values in turn"),
-    ),
+    ("make_map requires an even number", Words("MAP takes alternating keys and values")),
+    ("named_struct requires", Words("NAMED_STRUCT takes alternating literal names and values")),
     ("start_from out of bounds: {}", Words("the array has no element {0r} to start from")),
     ("{} function unsupported data type at index {}: {}", Words("{0u} does not take {2}")),
     ("{}(DISTINCT) aggregations are not available", Words("{0r}(DISTINCT …) is not supported")),
@@ -183,7 +177,7 @@ fn type_of_least(text: &str) -> Option<&'static str> {
 }
 
 fn none_of(unit: &str, value: &str) -> String {
-    format!("there is no {} '{value}'", unit.to_lowercase())
+    format!("invalid {} '{value}'", unit.to_lowercase())
 }
 
 fn as_decimal(text: &str) -> String {
@@ -196,7 +190,7 @@ fn place_of_expression(tree: &[&str]) -> Option<String> {
         "WindowFunction" => "a window function",
         _ => "such an expression",
     };
-    Some(format!("{kind} is not supported at this place"))
+    Some(format!("{kind} is not supported here"))
 }
 
 /// Messages with the name of a Rust type and a number of this type's units.
@@ -206,7 +200,7 @@ fn time_out_of_range(of: &[&str]) -> Option<String> {
         .into_iter()
         .find(|unit| of[0].ends_with(unit))
         .map_or_else(String::new, |unit| format!(" {}s", unit.to_lowercase()));
-    Some(format!("{value}{unit} since 1970 is too far from 1970 for a time"))
+    Some(format!("{value}{unit} since 1970 is out of range for a timestamp"))
 }
 
 /// The expression itself is drawn over several lines.
@@ -220,7 +214,7 @@ fn regular_expression(drawn: &[&str]) -> Option<String> {
 fn filled_text(of: &[&str]) -> Option<String> {
     let [name, found, most] = of else { return None };
     let name = name.to_uppercase();
-    Some(format!("{name} would make a text of {found} characters, at most {most} are possible"))
+    Some(format!("{name} would produce a string of {found} characters; the limit is {most}"))
 }
 
 /// "Unsupported data type Int64 for function lpad".

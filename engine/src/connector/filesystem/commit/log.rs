@@ -232,7 +232,7 @@ impl CommitLog {
             }
         }
         let name = gone.unwrap_or_default();
-        Err(Error::Invalid(format!("'{}' lacks its commit {name}", root.url())))
+        Err(Error::Invalid(format!("'{}' is missing commit {name}", root.url())))
     }
 
     /// Returns what has to be known to add a commit.
@@ -420,7 +420,7 @@ async fn read(root: &TableRoot, file: CommitRange) -> Result<Option<Vec<(u64, Co
             .map(|commit| Some((commit.get("number")?.as_u64()?, Commit::of_json(commit)?)))
             .collect()
     });
-    let damaged = || Error::Invalid(format!("'{}' is no commit", root.display(&path)));
+    let damaged = || Error::Invalid(format!("'{}' is not a valid commit", root.display(&path)));
     commits.ok_or_else(damaged).map(Some)
 }
 

@@ -53,7 +53,11 @@ impl PartitionCommit {
             PREFIXES.iter().any(|prefix| key.starts_with(prefix)) && !KNOWN.contains(&key.as_str())
         };
         if let Some(other) = options.keys().find(is_other) {
-            return Err(refused(options, other, "partitions are marked with a file and no more"));
+            return Err(refused(
+                options,
+                other,
+                "partitions are committed with a success file only",
+            ));
         }
         let trigger = trigger(options)?;
         let Some(kinds) = get(KIND) else { return Ok(None) };
@@ -61,10 +65,10 @@ impl PartitionCommit {
             match kind {
                 "success-file" => {}
                 "metastore" => {
-                    let reason = "there is no metastore, only success-file is";
+                    let reason = "there is no metastore; use success-file";
                     return Err(refused(options, KIND, reason));
                 }
-                "custom" => return Err(refused(options, KIND, "only success-file is")),
+                "custom" => return Err(refused(options, KIND, "use success-file")),
                 _ => return Err(OptionError::invalid_value(KIND, kinds, "success-file")),
             }
         }
@@ -73,7 +77,7 @@ impl PartitionCommit {
             return Err(OptionError::invalid_value(
                 NAME,
                 name,
-                "a file's name that does not begin with part-",
+                "a file name that does not begin with part-",
             ));
         }
         Ok(Some(Self { success_file: name.to_owned(), trigger }))
@@ -165,18 +169,18 @@ fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
         None => 0,
         Some(text) => parse_duration(text)
             .and_then(|delay| i64::try_from(delay.as_millis()).ok())
-            .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a time such as '1 h'"))?,
+            .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a duration such as '1 h'"))?,
     };
     if get(TIME_ZONE).is_some_and(|zone| zone != "UTC") {
-        return Err(refused(options, TIME_ZONE, "times are UTC"));
+        return Err(refused(options, TIME_ZONE, "the time zone must be UTC"));
     }
     match get(EXTRACTOR) {
         None | Some("default") => {}
-        Some("custom") => return Err(refused(options, EXTRACTOR, "only default is")),
+        Some("custom") => return Err(refused(options, EXTRACTOR, "use default")),
         Some(other) => return Err(OptionError::invalid_value(EXTRACTOR, other, "default")),
     }
     if get(FORMATTER).is_some_and(|format| format != "yyyy-MM-dd HH:mm:ss") {
-        return Err(refused(options, FORMATTER, "only 'yyyy-MM-dd HH:mm:ss' is"));
+        return Err(refused(options, FORMATTER, "use 'yyyy-MM-dd HH:mm:ss'"));
     }
     match get(TRIGGER) {
         None | Some("process-time") if delay_ms == 0 => Ok(Trigger::Published),
@@ -218,13 +222,13 @@ mod tests {
             assert!(error.contains(expected), "{error}");
         };
         check(TRIGGER, "moon", "process-time or partition-time");
-        check(DELAY, "soon", "a time such as");
-        check(TIME_ZONE, "CET", "times are UTC");
+        check(DELAY, "soon", "a duration such as");
+        check(TIME_ZONE, "CET", "the time zone must be UTC");
         check(KIND, "metastore,success-file", "there is no metastore");
-        check(EXTRACTOR, "custom", "only default is");
-        check(FORMATTER, "yyyyMMdd", "only 'yyyy-MM-dd HH:mm:ss' is");
-        check("partition.time-extractor.class", "X", "a file and no more");
-        check(NAME, "a/b", "a file's name");
+        check(EXTRACTOR, "custom", "use default");
+        check(FORMATTER, "yyyyMMdd", "use 'yyyy-MM-dd HH:mm:ss'");
+        check("partition.time-extractor.class", "X", "a success file only");
+        check(NAME, "a/b", "a file name");
         let pattern = parse(&[(TRIGGER, "partition-time"), (PATTERN, "$dt $hour:00:00")]);
         assert!(pattern.check(&["dt", "hour"]).is_ok());
         let error = pattern.check(&["dt"]).unwrap_err().to_string();

@@ -62,8 +62,8 @@ pub(crate) fn of_folder(folder: &str, pattern: Option<&Pattern>) -> Result<Optio
     let Some(text) = text else { return Ok(None) };
     parse(&text).map(Some).ok_or_else(|| {
         Error::Invalid(format!(
-            "partition '{folder}': '{text}' is no time such as '2024-01-31 12:00:00', \
-             by which partitions are committed"
+            "partition '{folder}': '{text}' is not a time such as '2024-01-31 12:00:00', \
+             which the partition-time trigger needs"
         ))
     })
 }

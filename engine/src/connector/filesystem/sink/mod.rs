@@ -65,7 +65,7 @@ impl FilesystemSink {
         }
         for (index, field) in spec.schema.fields().iter().enumerate() {
             if partition_by.contains(&index) {
-                check_type("the name of a folder", field)?;
+                check_type("a partition directory name", field)?;
             } else {
                 options.format.check_column(field)?;
             }
@@ -101,7 +101,9 @@ impl FilesystemSink {
         let root = self.root()?;
         if root.head(&root.path).await?.is_some() {
             let url = root.url();
-            return Err(Error::Invalid(format!("'{url}' is a file, a directory is written")));
+            return Err(Error::Invalid(format!(
+                "cannot write to '{url}': it is a file, not a directory"
+            )));
         }
         Ok(root)
     }

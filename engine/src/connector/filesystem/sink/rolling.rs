@@ -24,7 +24,7 @@ pub(crate) fn duration(
     let duration = parse_duration(text).filter(|duration| !duration.is_zero());
     duration
         .map(Some)
-        .ok_or_else(|| OptionError::invalid_value(key, text, "a time such as '30 min'"))
+        .ok_or_else(|| OptionError::invalid_value(key, text, "a duration such as '30 min'"))
 }
 
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {

@@ -10,7 +10,8 @@ use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 
-use crate::{Error, Result, views};
+use crate::batch::views;
+use crate::{Error, Result};
 
 /// An anonymous temporary file. It is created on first use and deleted when it is dropped.
 #[derive(Default)]
@@ -112,13 +113,13 @@ impl Spool {
         let done = done.await.unwrap_or_else(|error| Err(error.into()));
         let directory = std::env::temp_dir();
         done.map_err(|error| {
-            Error::io(format!("keep rows of partitions in '{}'", directory.display()), error)
+            Error::io(format!("spill partition rows to '{}'", directory.display()), error)
         })
     }
 }
 
 fn unfit(error: ArrowError) -> Error {
-    Error::compute("keep rows of partitions", error)
+    Error::compute("spill partition rows", error)
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ impl Prepared {
         let ready = time().map(Self::Time).or_else(|| staged().map(Self::File));
         ready.ok_or_else(|| Error::Restore {
             what: format!("committable {}", committable.0),
-            reason: "it is no staged file".to_owned(),
+            reason: "it does not describe a staged file".to_owned(),
         })
     }
 }
@@ -277,9 +277,7 @@ impl SinkWriter for TableWriter {
         let (rows, weights) = batch.into_parts();
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
             let url = self.root.url();
-            return Err(Error::Internal(format!(
-                "a row was to be taken back from files at '{url}'"
-            )));
+            return Err(Error::Internal(format!("cannot retract a row from the files at '{url}'")));
         }
         // The query's names give way to the table's.
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec())

@@ -71,7 +71,7 @@ impl FilesystemSource {
             && options.format != Format::Parquet
         {
             return Err(Error::Invalid(format!(
-                "files that are not parquet are not read by the filter {filter}"
+                "only parquet files support the pushed-down filter {filter}"
             ))
             .into());
         }
@@ -118,7 +118,7 @@ impl FilesystemSource {
             if *position != Position::default() {
                 return Err(Error::Restore {
                     what: format!("the position in the {input}"),
-                    reason: "what was read of it does not come again".to_owned(),
+                    reason: "it cannot be read again".to_owned(),
                 });
             }
             let origin = TextOrigin::Input(&self.storage, input);

@@ -64,7 +64,7 @@ impl Position {
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let invalid = || Error::Restore {
             what: format!("source position {text}"),
-            reason: "it is no position in a file".to_owned(),
+            reason: "it is not a valid file position".to_owned(),
         };
         let value = versioned(text, "the position in a file", VERSION)?.ok_or_else(invalid)?;
         let number = |key: &str| value.get(key).and_then(Value::as_u64).ok_or_else(invalid);
@@ -131,12 +131,12 @@ impl Position {
         let reason = if expected.bytes != found.bytes {
             format!("it had {} bytes and has {}", expected.bytes, found.bytes)
         } else if !expected.is(&found) {
-            format!("it was written anew at {}", found.modified)
+            format!("it was rewritten at {}", found.modified)
         } else {
             return Ok(());
         };
         Err(Error::Invalid(format!(
-            "file '{name}' is not the one that the job began to read: {reason}"
+            "file '{name}' has changed since the job began to read it: {reason}"
         )))
     }
 }

@@ -87,7 +87,7 @@ impl Predicates {
 
     /// Substitutes a file's partition values into the predicates.
     pub(crate) fn in_file(&self, known: &[(String, ScalarValue)]) -> Result<InFile> {
-        let failed = |error| Error::compute("compare what folders are called", error);
+        let failed = |error| Error::compute("evaluate a predicate on partition values", error);
         let mut left = Vec::new();
         for filter in &self.filters {
             let filter = with_known(filter, known).map_err(failed)?;

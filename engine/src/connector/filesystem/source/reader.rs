@@ -340,7 +340,9 @@ fn folder_values(
         let value = value.ok_or_else(|| {
             let text = text.unwrap_or_default();
             let expected = field.data_type();
-            Error::Invalid(format!("'{name}': folder value {column}={text} is no {expected}"))
+            Error::Invalid(format!(
+                "'{name}': partition value {column}={text} is not a valid {expected}"
+            ))
         })?;
         values.push((column, value));
     }

@@ -146,7 +146,7 @@ fn state_of_numbers(args: &StateFieldsArgs) -> Vec<FieldRef> {
 /// Reads the fraction, which is the same for all rows.
 fn fraction_of(expr: &Arc<dyn PhysicalExpr>) -> Result<Fraction> {
     if !collect_columns(expr).is_empty() {
-        return plan_err!("PERCENTILE_CONT takes one fraction for all rows");
+        return plan_err!("PERCENTILE_CONT takes a constant fraction");
     }
     let nothing = RecordBatch::new_empty(Arc::new(Schema::empty()));
     let value = match expr.evaluate(&nothing)? {

@@ -65,7 +65,7 @@ fn counted(nulls: Option<&NullBuffer>, filter: Option<&BooleanArray>) -> Option<
 
 fn typed<V: ArrowPrimitiveType>(values: &[ArrayRef]) -> Result<&PrimitiveArray<V>> {
     let values = values.first().and_then(|values| values.as_primitive_opt::<V>());
-    values.ok_or_else(|| internal_datafusion_err!("a sum of other values than {}", V::DATA_TYPE))
+    values.ok_or_else(|| internal_datafusion_err!("SUM expected values of type {}", V::DATA_TYPE))
 }
 
 impl<T, W> GroupsAccumulator for SumGroups<T, W>

@@ -28,7 +28,7 @@ impl<T, W: Total> SingleSum<T, W> {
 fn present<T: ArrowPrimitiveType>(values: &[ArrayRef]) -> Result<impl Iterator<Item = T::Native>> {
     let column = values.first().and_then(|values| values.as_primitive_opt::<T>());
     let column = column
-        .ok_or_else(|| internal_datafusion_err!("a sum of other values than {}", T::DATA_TYPE))?;
+        .ok_or_else(|| internal_datafusion_err!("SUM expected values of type {}", T::DATA_TYPE))?;
     Ok(column.iter().flatten())
 }
 
@@ -161,7 +161,8 @@ where
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         let lists = states.first().and_then(|states| states.as_list_opt::<i32>());
-        let lists = lists.ok_or_else(|| internal_datafusion_err!("distinct values are no list"))?;
+        let lists =
+            lists.ok_or_else(|| internal_datafusion_err!("distinct values are not a list"))?;
         for values in lists.iter().flatten() {
             self.update_batch(&[values])?;
         }

@@ -126,7 +126,7 @@ fn of<T: ArrowPrimitiveType<Native: Integer>>(
             rows(arithmetic, &left, &right, Integer::subtract)
         }
         Arithmetic::Multiply => rows(arithmetic, &left, &right, Integer::multiply),
-        Arithmetic::Divide => internal_err!("whole numbers are divided elsewhere"),
+        Arithmetic::Divide => internal_err!("integer division is not a checked operation"),
     }
 }
 

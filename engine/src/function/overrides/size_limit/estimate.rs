@@ -216,12 +216,15 @@ mod tests {
         for (name, args, expected) in [
             ("replace", vec![long(), text("a"), long()], "a value of 400000000 bytes"),
             ("regexp_replace", vec![long(), text("A"), long(), text("gi")], "400000000 bytes"),
-            ("concat", many(), "CONCAT would make a value of"),
-            ("concat_ws", many(), "CONCAT_WS would make a value of"),
-            (CHECKED_CONCAT, many(), "CONCATENATION would make a value of 101000000 bytes"),
+            ("concat", many(), "CONCAT would produce a value of"),
+            ("concat_ws", many(), "CONCAT_WS would produce a value of"),
+            (CHECKED_CONCAT, many(), "CONCATENATION would produce a value of 101000000 bytes"),
         ] {
             let error = run(name, args, 1).expect_err(name).to_string();
-            assert!(error.contains(expected) && error.contains("at most 100000000"), "{error}");
+            assert!(
+                error.contains(expected) && error.contains("the limit is 100000000"),
+                "{error}"
+            );
         }
     }
 
@@ -240,7 +243,7 @@ mod tests {
     fn the_values_of_a_batch_count_together() {
         let args = vec![texts(&[Some("a"); 3000]), text(&"b".repeat(1_000_000))];
         let error = run(CHECKED_CONCAT, args, 3000).expect_err("too large").to_string();
-        assert!(error.contains("too long together"), "{error}");
+        assert!(error.contains("for one batch of rows"), "{error}");
     }
 
     #[test]

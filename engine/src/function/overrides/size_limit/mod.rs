@@ -177,14 +177,14 @@ pub(crate) fn check_sizes(name: &str, sizes: impl IntoIterator<Item = i64>) -> R
         together = together.saturating_add(bytes);
         if bytes > MAX_LENGTH {
             return exec_err!(
-                "{} would make a value of {bytes} bytes, at most {MAX_LENGTH} are possible",
+                "{} would produce a value of {bytes} bytes; the limit is {MAX_LENGTH}",
                 name()
             );
         }
         if together > BATCH_BYTES_MAX {
             return exec_err!(
-                "{} would make values that are too long together, at most {BATCH_BYTES_MAX} bytes \
-                 are possible for one batch of rows",
+                "{} would produce more than the limit of {BATCH_BYTES_MAX} bytes for one \
+                 batch of rows",
                 name()
             );
         }
@@ -280,17 +280,17 @@ mod tests {
             "rpad",
             args(MAX_LENGTH + 1),
             1,
-            "RPAD would make a value of 100000001 bytes",
+            "RPAD would produce a value of 100000001 bytes",
         );
-        check_refused("rpad", args(i64::MAX), 1, "RPAD would make a value of");
-        check_refused("rpad", args(MAX_LENGTH), 100, "too long together");
+        check_refused("rpad", args(i64::MAX), 1, "RPAD would produce a value of");
+        check_refused("rpad", args(MAX_LENGTH), 100, "for one batch of rows");
     }
 
     #[test]
     fn lengths_weigh_what_is_repeated() {
         let args = |count| vec![text("20 characters, twice"), number(count)];
         check_refused("repeat", args(MAX_LENGTH / 20 + 1), 1, "a value of 100000020 bytes");
-        check_refused("repeat", args(MAX_LENGTH / 20), 22, "too long together");
+        check_refused("repeat", args(MAX_LENGTH / 20), 22, "for one batch of rows");
         let wide = vec![text("a"), numbers(&[Some(2), Some(MAX_LENGTH / 2)]), text("é€")];
         check_refused("lpad", wide, 2, "a value of 149999998 bytes");
         let eight = vec![number(1), number(MAX_LENGTH / 8 + 1)];
@@ -301,7 +301,7 @@ mod tests {
             "array_repeat",
             long,
             2,
-            "ARRAY_REPEAT would make a value of 101001616 bytes",
+            "ARRAY_REPEAT would produce a value of 101001616 bytes",
         );
         let list = run("array_repeat", vec![number(1), number(3)], 1).expect("an array");
         let more = vec![ColumnarValue::Array(list), number(MAX_LENGTH / 8 + 1)];
@@ -309,7 +309,7 @@ mod tests {
             "array_resize",
             more,
             1,
-            "ARRAY_RESIZE would make a value of 100000008 bytes",
+            "ARRAY_RESIZE would produce a value of 100000008 bytes",
         );
     }
 

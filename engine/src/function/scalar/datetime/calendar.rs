@@ -209,7 +209,7 @@ fn counts(
         let count = count(row, width).and_then(|count| i64::try_from(count).ok());
         let Some(count) = count.filter(|count| is_time(*count, unit)) else {
             let value = ScalarValue::try_from_array(array, row)?;
-            return exec_err!("{value} is no time: it is too far from 1970");
+            return exec_err!("{value} is out of range for a timestamp");
         };
         Ok(Some(count))
     };
@@ -254,7 +254,7 @@ mod tests {
         for wrong in [doubles(1e300), doubles(f64::NAN), decimals(i128::MAX)] {
             for unit in [TimeUnit::Second, TimeUnit::Nanosecond] {
                 let error = one(&wrong, unit, 1).expect_err("is refused").to_string();
-                assert!(error.contains("too far from 1970"), "{error}");
+                assert!(error.contains("out of range"), "{error}");
             }
         }
         let large = Arc::new(UInt64Array::from(vec![u64::MAX])) as ArrayRef;

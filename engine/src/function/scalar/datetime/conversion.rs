@@ -119,7 +119,7 @@ fn to_timestamp(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     }
     let mut out = TimestampMillisecondBuilder::with_capacity(args.number_rows);
     parse_timestamps(args, |micros| {
-        out.append_option(micros.map(|micros| micros.div_euclid(1000)))
+        out.append_option(micros.map(|micros| micros.div_euclid(1000)));
     })?;
     Ok(Arc::new(out.finish()))
 }
@@ -204,7 +204,7 @@ fn difference(unit: &str) -> Result<fn(i64, i64) -> i64> {
         "MONTH" => months_between,
         "QUARTER" => |from, to| months_between(from, to) / 3,
         "YEAR" => |from, to| months_between(from, to) / 12,
-        _ => return exec_err!("TIMESTAMPDIFF does not know the unit '{unit}'"),
+        _ => return exec_err!("TIMESTAMPDIFF has no unit '{unit}'"),
     })
 }
 
@@ -280,7 +280,7 @@ mod tests {
         }
         for wrong in [double(f64::NAN), double(1e300), number(i64::MAX)] {
             let error = call(&functions(), "to_timestamp", vec![wrong], 1);
-            assert!(error.expect_err("is refused").to_string().contains("too far from 1970"));
+            assert!(error.expect_err("is refused").to_string().contains("out of range"));
         }
     }
 

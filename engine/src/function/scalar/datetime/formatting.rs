@@ -201,7 +201,7 @@ fn row_by_row(args: &ScalarFunctionArgs, patterns: Strings<'_>) -> Result<ArrayR
 fn char_pattern(pattern: &str, of_time: bool) -> Result<Rc<PostgresPattern>> {
     let compiled = PostgresPattern::cached(pattern)?;
     if of_time && compiled.has_date() {
-        return exec_err!("TO_CHAR of a TIME has no date, for which '{pattern}' asks");
+        return exec_err!("TO_CHAR pattern '{pattern}' has date fields, but a TIME has no date");
     }
     Ok(compiled)
 }
@@ -225,7 +225,7 @@ fn with_percents(times: &ArrayRef, pattern: &str) -> Result<ArrayRef> {
         config_options: Arc::default(),
     });
     let Ok(texts) = texts.and_then(|texts| texts.into_array(times.len())) else {
-        return exec_err!("TO_CHAR does not know the pattern '{pattern}'");
+        return exec_err!("TO_CHAR pattern '{pattern}' is invalid");
     };
     Ok(cast(&texts, &TEXT)?)
 }
@@ -305,7 +305,7 @@ mod tests {
         let array = run("to_char", vec![times.clone(), text("HH12:MI:SS.MS AM")], 1);
         assert_eq!(results(&array), [Some("01:02:03.004 AM")]);
         let error = call(&functions(), "to_char", vec![times, text("YYYY")], 1);
-        assert!(error.expect_err("is refused").to_string().contains("of a TIME has no date"));
+        assert!(error.expect_err("is refused").to_string().contains("a TIME has no date"));
     }
 
     #[test]
@@ -315,6 +315,6 @@ mod tests {
         let array = run("from_unixtime", vec![number(44), text("HH:mm:ss")], 1);
         assert_eq!(results(&array), [Some("00:00:44")]);
         let error = call(&functions(), "from_unixtime", vec![number(i64::MAX)], 1);
-        assert!(error.expect_err("is refused").to_string().contains("too far from 1970"));
+        assert!(error.expect_err("is refused").to_string().contains("out of range"));
     }
 }

@@ -115,7 +115,8 @@ impl PostgresPattern {
             if first.is_ascii_alphabetic() {
                 let letters: String = rest.chars().take_while(char::is_ascii_alphabetic).collect();
                 return exec_err!(
-                    "TO_CHAR does not know '{letters}' in '{pattern}'; text stands in double quotes"
+                    "TO_CHAR pattern '{pattern}' has the unknown keyword '{letters}'; put literal \
+                     text in double quotes"
                 );
             }
             // Before a double quote, a backslash makes it one.
@@ -276,8 +277,8 @@ mod tests {
     fn letters_without_a_meaning_are_refused_and_named() {
         let error =
             |pattern| PostgresPattern::compile(pattern).expect_err("is refused").to_string();
-        assert!(error("YYYY-MM-DDTHH24:MI").contains("does not know 'H'"), "DDTH takes an H");
-        assert!(error("YYYY-MM-DD xHH24").contains("'xHH' in 'YYYY-MM-DD xHH24'"));
+        assert!(error("YYYY-MM-DDTHH24:MI").contains("unknown keyword 'H'"), "DDTH takes an H");
+        assert!(error("YYYY-MM-DD xHH24").contains("xHH24' has the unknown keyword 'xHH'"));
     }
 
     #[test]

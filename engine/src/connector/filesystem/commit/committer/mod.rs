@@ -120,7 +120,7 @@ impl Committer<'_> {
     async fn pack(&self, published: Option<u64>) {
         let Some(number) = published else { return };
         if let Err(error) = pack(self.root, number).await {
-            tracing::warn!(table = self.root.url(), %error, "commits are not packed for now");
+            tracing::warn!(table = self.root.url(), %error, "could not compact the commit log");
         }
     }
 

@@ -150,5 +150,5 @@ async fn a_partition_that_names_no_time_is_told_as_it_is_written() {
     let table = by_partition_time();
     let mut writer = table.sink().writer(0, "j-1-1-0").await.unwrap();
     let error = writer.write(table.batch(&["x|1"])).await.unwrap_err().to_string();
-    assert!(error.starts_with("partition 'day=x': '1970-01-x 00:00:00' is no time"), "{error}");
+    assert!(error.starts_with("partition 'day=x': '1970-01-x 00:00:00' is not a time"), "{error}");
 }

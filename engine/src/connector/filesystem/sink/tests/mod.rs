@@ -454,7 +454,7 @@ async fn what_cannot_be_written_is_refused() {
     let table = Table::csv();
     std::fs::write(table.directory.path().join("t"), "a\n").unwrap();
     let error = table.sink().writer(0, "j").await.err().unwrap();
-    assert_eq!(error.to_string(), "'file:///t' is a file, a directory is written");
+    assert_eq!(error.to_string(), "cannot write to 'file:///t': it is a file, not a directory");
     let mut table = Table::csv();
     table.options[0].1 = "file:///*.csv".to_owned();
     let error = table.sink().writer(0, "j").await.err().unwrap();

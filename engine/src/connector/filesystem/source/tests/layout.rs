@@ -38,7 +38,7 @@ async fn a_first_line_of_other_texts_is_a_row() {
 #[tokio::test]
 async fn a_first_line_that_does_not_fit_is_told_with_what_it_may_be() {
     let header = "; if this line is a header ('csv.header'), it does not name a";
-    let others = "; if this line is a header ('csv.header'), it has other names than the columns";
+    let others = "; if this line is a header ('csv.header'), its names differ from the columns";
     assert_eq!(
         csv_error("id,b\n1,x\n", "a INT, b STRING").await,
         format!("/t/x.csv:1: field 1 'a': expected INT, found 'id'{header}")
@@ -53,7 +53,7 @@ async fn a_first_line_that_does_not_fit_is_told_with_what_it_may_be() {
     assert_eq!(
         csv_error("a;b\n1;x\n", "a INT, b STRING").await,
         "/t/x.csv:1: expected 2 fields, found 1; \
-            if fields are separated by ';', say 'csv.field-delimiter' = ';'"
+            if fields are separated by ';', set 'csv.field-delimiter' = ';'"
     );
 }
 
@@ -79,7 +79,7 @@ async fn a_file_that_changes_is_not_read_on() {
         let file = std::fs::File::options().write(true).open(files.directory.path().join(name));
         file.unwrap().set_modified(later).unwrap();
         let error = source.open(&split).await.err().unwrap().to_string();
-        let expected = format!("file '/{name}' is not the one that the job began to read: it ");
+        let expected = format!("file '/{name}' has changed since the job began to read it: it ");
         assert!(error.starts_with(&expected), "{error}");
         std::fs::remove_file(files.directory.path().join(name)).unwrap();
         let error = source.open(&split).await.err().unwrap().to_string();

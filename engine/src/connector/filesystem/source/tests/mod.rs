@@ -157,7 +157,7 @@ async fn nothing_to_read_is_told_with_its_path() {
             that is part of a name is written %2A"
     );
     let scheme = files.error(&[("path", "ftp:///t"), ("format", "csv")], "a INT").await;
-    assert_eq!(scheme, "path 'ftp:///t': scheme 'ftp' is none of file");
+    assert_eq!(scheme, "path 'ftp:///t': unknown scheme 'ftp'; use one of file");
 }
 
 #[tokio::test]
@@ -189,8 +189,7 @@ async fn paths_are_urls() {
     );
     assert_eq!(
         error("file:///a b/{x,y}.csv").await,
-        "'file:///a b/{x,y}.csv' is neither a file nor a directory with files; '{' and '}' are part \
-            of a name and give no choice of names"
+        "'file:///a b/{x,y}.csv' is neither a file nor a directory with files; '{' and '}' match literally and do not list alternatives"
     );
     assert_eq!(
         error("file:///a%20b/x%31").await,
@@ -209,14 +208,15 @@ async fn what_has_no_length_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let pipe = directory.path().join("pipe");
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    for (path, what) in
-        [("/dev/zero", "is a device"), ("/proc/self/status", "has a content without a length")]
-    {
+    for (path, what) in [
+        ("/dev/zero", "is a device, not a regular file"),
+        ("/proc/self/status", "has content but no length, so it is not a regular file"),
+    ] {
         let url = format!("file://{path}");
         let spec = spec(&[("path", &url), ("format", "csv")], schema("a INT"), schema("a INT"));
         let source = FilesystemSource::new(&spec, &context).unwrap();
         let error = read(&source).await.unwrap_err().to_string();
-        assert_eq!(error, format!("'{path}' {what}, only files are read"));
+        assert_eq!(error, format!("'{path}' {what}"));
     }
     // Among files too, where it would be passed over in silence.
     std::fs::write(directory.path().join("file"), "1\n").unwrap();
@@ -225,7 +225,7 @@ async fn what_has_no_length_is_refused() {
         let spec = spec(&[("path", &url), ("format", "csv")], schema("a INT"), schema("a INT"));
         let source = FilesystemSource::new(&spec, &context).unwrap();
         let error = read(&source).await.unwrap_err().to_string();
-        assert_eq!(error, format!("'{}' is a pipe, only files are read", pipe.display()));
+        assert_eq!(error, format!("'{}' is a pipe, not a regular file", pipe.display()));
     }
 }
 
@@ -298,7 +298,7 @@ async fn a_declared_column_that_is_missing_is_an_error() {
     assert_eq!(
         files.error(&with_header, "c INT").await,
         "'/t/x.csv': there is no column 'c' among a, b; \
-            if the first line is no header, say 'csv.header' = 'false'"
+            if the first line is not a header, set 'csv.header' = 'false'"
     );
     let files = Files::new(&[("t/x.parquet", &parquet_file(10, 10))]);
     assert_eq!(
@@ -334,7 +334,7 @@ async fn folders_become_columns() {
     let rows = files.rows(CSV, "day DATE, a INT, at STRING").await.unwrap();
     assert_eq!(rows, ["2024-01-01|1|12:30", "NULL|2|x"]);
     let error = files.error(CSV, "day DATE, at INT").await;
-    assert!(error.contains("folder value at=12:30 is no Int32"), "{error}");
+    assert!(error.contains("partition value at=12:30 is not a valid Int32"), "{error}");
 }
 
 #[tokio::test]

@@ -233,7 +233,7 @@ impl LogFollower {
         }
         if start != log.position.byte {
             let file = self.root.display(&file.location);
-            tracing::warn!(file, "a file was truncated: any lines that were not read are gone");
+            tracing::warn!(file, "a file was truncated: any unread lines are lost");
         }
         Ok(Some(self.unread(file)))
     }
@@ -289,16 +289,16 @@ impl LogFollower {
         }
         let name = self.root.display(&file.location);
         Err(Error::Invalid(format!(
-            "file '{name}' is compressed: with 'source.follow' only plain text is read, so name a \
-             pattern that leaves it out"
+            "file '{name}' is compressed: 'source.follow' reads only uncompressed files, so use \
+             a pattern that excludes it"
         )))
     }
 
     fn replaced(&self, path: &Path) -> Error {
         let name = self.root.display(path);
         Error::Invalid(format!(
-            "file '{name}' was replaced: what was read of it is neither in it nor in another file of \
-             its directory"
+            "file '{name}' was replaced: the content that was already read is neither in it nor \
+             in another file of its directory"
         ))
     }
 

@@ -91,7 +91,7 @@ pub(crate) fn take_shards(splits: &mut Vec<SplitState>) -> Vec<(Shard, String)> 
 pub(crate) fn malformed_shard(position: &str) -> Error {
     Error::Restore {
         what: format!("source position {position}"),
-        reason: "it does not say which files are known".to_owned(),
+        reason: "it is not a valid list of known files".to_owned(),
     }
 }
 
@@ -244,8 +244,8 @@ impl DirectoryMonitor {
     fn changed(&self, file: &ObjectMeta) -> Error {
         let name = self.root.display(&file.location);
         Error::Invalid(format!(
-            "file '{name}' has changed after it was taken: with 'source.monitor-interval' files are \
-             added whole, and stay as they are"
+            "file '{name}' has changed after it was discovered: with 'source.monitor-interval', \
+             files must not change; use 'source.follow' for files that grow"
         ))
     }
 }

@@ -95,7 +95,7 @@ async fn a_file_is_taken_when_nobody_writes_it_and_stays_as_it_is() {
     watched.write("a", "1\n2\n3\n");
     watched.clock.advance_to(LATER);
     let error = watched.watch.look().await.unwrap_err().to_string();
-    assert!(error.starts_with("file '/t/a' has changed after it was taken"), "{error}");
+    assert!(error.starts_with("file '/t/a' has changed after it was discovered"), "{error}");
     // Also where nobody was there when it did.
     let known = watched.watch.splits();
     let restored = Watched::new(watched.files, LATER, known);
