@@ -56,8 +56,9 @@ pub use registry::{
     source, validate,
 };
 
-pub use self::is_read_once as comes_once;
 use crate::batch::Batch;
+#[expect(deprecated, reason = "the names of earlier releases")]
+pub use crate::compat::comes_once;
 use crate::storage::Storage;
 use crate::time::{ClockRef, Instant, TimestampMs, Watermark};
 use crate::{Epoch, Generation, JobId, Result};

@@ -12,9 +12,10 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use async_trait::async_trait;
 
-pub use self::is_output_closed as is_unread;
 use super::{CommitId, Committable, Sink, SinkWriter};
 use crate::batch::Batch;
+#[expect(deprecated, reason = "the names of earlier releases")]
+pub use crate::compat::is_unread;
 use crate::connector::options::{OptionError, OptionResult, check_keys};
 use crate::time::Watermark;
 use crate::{Epoch, Error, Result, RowKind, escape, row_kinds};

@@ -32,11 +32,8 @@ use self::internal::{
 use self::overrides::{average, epoch, patched_aggregates, rounding, square_root};
 use self::scalar::datetime::{conversion, current_time, formatting};
 use self::scalar::{any, digest, element, interval_arithmetic, regexp, string};
-pub(crate) use self::{FramedCall as Reframed, with_current_time as at};
-pub use self::{
-    is_non_deterministic as is_drawn, loses_time_precision as gets_coarser,
-    renumbered as called_again, with_new_call_number as function_of_call,
-};
+#[expect(deprecated, reason = "the names of earlier releases")]
+pub use crate::compat::{called_again, function_of_call, gets_coarser, is_drawn};
 use crate::time::ClockRef;
 pub(crate) use aggregate::sum::{SumResult, Total, total_type};
 pub use aggregate::sum::{WIDE_SUM, WRAPPING_SUM, aggregate_name};
@@ -48,7 +45,6 @@ pub use internal::as_written::AS_WRITTEN;
 pub use internal::assign::ASSIGN;
 pub use internal::change_weight::CHANGE_WEIGHT;
 pub(crate) use internal::floor_cast::floor_cast;
-pub(crate) use internal::floor_cast::floor_cast as to_coarser;
 pub use internal::floor_cast::{TO_COARSER, loses_time_precision};
 pub use internal::interval_order::{
     INTERVAL_IN_DAYS, INTERVAL_KEY, INTERVAL_LENGTH, INTERVAL_OF_KEY, interval_length,

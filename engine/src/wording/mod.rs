@@ -27,7 +27,8 @@ use self::function_names::{
     RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name, arithmetic_operator, operator_of,
 };
 pub use self::jargon::{has_jargon, unless_jargon};
-pub use self::{has_jargon as is_foreign, unless_jargon as in_plain_words};
+#[expect(deprecated, reason = "the names of earlier releases")]
+pub use crate::compat::{in_plain_words, is_foreign};
 
 /// Formats a type as SQL, such as `ROW<a BIGINT, b STRING NOT NULL>`. A type without a SQL name
 /// gets its Arrow name.

@@ -1,8 +1,8 @@
 //! Matches library messages against patterns with `{}` placeholders, and fills in templates with
 //! the captured parts.
 
-pub use self::Rewrite as Ours;
 use super::with_sql_types;
+pub use crate::compat::Ours;
 
 /// The replacement for a matched message.
 pub enum Rewrite<T: 'static> {

@@ -21,7 +21,8 @@ mod table_root;
 mod testing;
 mod watch;
 
-pub use self::is_read_once as comes_once;
+#[expect(deprecated, reason = "the names of earlier releases")]
+pub use crate::compat::filesystem_comes_once as comes_once;
 pub use commit::overwrite::{OverwriteClause, TargetRead};
 pub use options::{CHANGELOG_COLUMN, CHANGELOG_MODE, OPTIONS, ORDER_COLUMNS, is_read_once};
 pub use overlap::overlap;

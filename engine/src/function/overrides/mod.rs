@@ -13,3 +13,5 @@ pub(crate) mod rounding;
 pub(crate) mod size_limit;
 pub(crate) mod sql_types;
 pub(crate) mod square_root;
+#[cfg(test)]
+mod tests;
