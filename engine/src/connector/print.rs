@@ -44,7 +44,7 @@ pub struct PrintSink {
     prefix: String,
     upsert_key: Option<Vec<usize>>,
     lines: Lines,
-    /// What comes before rows: on a terminal it takes away a line that shows progress.
+    /// A prefix that clears the progress line on a terminal.
     start: &'static str,
 }
 

@@ -79,7 +79,7 @@ impl Stripe {
         self.next / round * round
     }
 
-    /// Takes at most `count` adjacent numbers below `end`; `None` where there are none.
+    /// Takes at most `count` adjacent numbers below `end`; `None` if there are none.
     pub(super) fn take(&mut self, end: u64, count: u64) -> Option<Range<u64>> {
         let block_end = (self.next / self.block + 1) * self.block;
         let stop = block_end.min(end).min(self.next.saturating_add(count));

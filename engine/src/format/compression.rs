@@ -6,7 +6,8 @@ use zstd::stream::raw::Operation;
 
 use crate::{Error, Result};
 
-/// The content after which one step of decompression ends. A few bytes of a file can stand for gigabytes.
+/// The content after which one step of decompression ends. A few bytes of a file can stand for
+/// gigabytes.
 const STEP_BYTES: usize = 1 << 20;
 
 /// The compression of a whole file.
@@ -50,7 +51,7 @@ pub(crate) enum Decompressor {
 }
 
 impl Decompressor {
-    /// Makes one for the beginning of a file.
+    /// Creates a decompressor for the start of a file.
     pub(crate) fn new(compression: Compression) -> Result<Self> {
         Ok(match compression {
             Compression::None => Self::None,
@@ -159,7 +160,7 @@ pub(crate) enum Compressor {
 }
 
 impl Compressor {
-    /// Makes one for the beginning of a file.
+    /// Creates a compressor for the start of a file.
     pub(crate) fn new(compression: Compression) -> Result<Self> {
         Ok(match compression {
             Compression::None => Self::None(Vec::new()),

@@ -1,4 +1,5 @@
-//! Limits on the records of text files. They bound the memory and the stack that one record can take.
+//! Limits on the records of text files. They bound the memory and the stack that one record can
+//! take.
 
 use std::fmt;
 
@@ -51,7 +52,7 @@ impl fmt::Display for ExceededLimit {
     }
 }
 
-/// Tells whether a line of JSON passes the limit on nesting.
+/// Returns whether a line of JSON passes the limit on nesting.
 pub(super) fn is_nested_too_deeply(line: &[u8]) -> bool {
     if line.len() <= JSON_DEPTH_MAX || memchr2_iter(b'[', b'{', line).nth(JSON_DEPTH_MAX).is_none()
     {

@@ -71,7 +71,7 @@ impl Format {
     }
 }
 
-/// Tells whether the keys of all maps in a type are texts, as those of JSON's objects.
+/// Returns whether all maps in a type have string keys, as JSON objects do.
 fn keys_are_text(data_type: &DataType) -> bool {
     match data_type {
         DataType::Map(entries, _) => match entries.data_type() {

@@ -9,7 +9,7 @@ use super::CsvStyle;
 /// Only line feeds count as boundaries, so it finds none in a file whose lines end with a carriage
 /// return alone.
 pub(crate) struct RecordEnds {
-    /// What can keep a line feed from ending a record; nothing in JSON lines.
+    /// The CSV characters that can protect a line feed. `None` for JSON Lines.
     style: Option<Style>,
     state: State,
     /// Whether a quote would open a field if it came next.

@@ -157,7 +157,7 @@ pub(super) fn with_invoke(call: Call, inner: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     Arc::new(ScalarUDF::from(Wrapped { inner, call }))
 }
 
-/// Tells whether a function was made by [`with_invoke`].
+/// Returns whether a function was made by [`with_invoke`].
 pub(super) fn is_wrapped(function: &ScalarUDF) -> bool {
     function.inner().is::<Wrapped>()
 }

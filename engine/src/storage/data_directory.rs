@@ -14,13 +14,13 @@ const MAGIC_WITHIN: u64 = 256;
 const ENTRIES: [&str; 7] =
     [IDENTITY_FILE, "lock", "logs", "masters", "original", "reserve", "sdfs"];
 
-/// Tells whether a name directly in a data directory belongs to the node, also as a temporary copy
-/// such as `reserve.new`.
+/// Returns whether a name directly in a data directory belongs to the node, also as a temporary
+/// copy such as `reserve.new`.
 pub(crate) fn is_node_entry(name: &str) -> bool {
     ENTRIES.contains(&name.strip_suffix(".new").unwrap_or(name))
 }
 
-/// Tells whether a directory is the data directory of a node, running or not.
+/// Returns whether a directory is the data directory of a node, running or not.
 pub(crate) fn is_data_directory(directory: &Path) -> bool {
     let identity = directory.join(IDENTITY_FILE);
     let mut start = String::new();
@@ -32,7 +32,7 @@ pub(crate) fn is_data_directory(directory: &Path) -> bool {
         && start.contains(MAGIC)
 }
 
-/// Tells whether an absolute path, which need not exist, leads into a node's own files. Symbolic
+/// Returns whether an absolute path, which need not exist, leads into a node's own files. Symbolic
 /// links are followed.
 pub(crate) fn is_node_data(path: &Path) -> bool {
     let resolved = path.ancestors().find_map(|existing| {

@@ -133,7 +133,7 @@ mod pipe {
         path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo())
     }
 
-    /// Reads until the last writer has closed it, or nobody wants its blocks.
+    /// Reads until the last writer closes the pipe or the receiver is dropped.
     pub(super) fn read(path: &Path, blocks: Blocks) -> io::Result<()> {
         let file = File::from(OpenOptions::new().open_receiver(path)?.into_nonblocking_fd()?);
         // Two readers would get some of the rows each.

@@ -55,7 +55,7 @@ pub(super) fn plain_files(
     Ok(Some(found))
 }
 
-/// Tells whether a character of a name means itself wherever it stands.
+/// Returns whether a character of a name means itself wherever it stands.
 fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'=')
 }

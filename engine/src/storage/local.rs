@@ -26,7 +26,7 @@ use object_store::{
 use super::listing::plain_files;
 use super::special;
 
-/// What errors name the store.
+/// The store's name in errors.
 const NAME: &str = "local";
 
 /// `object_store`'s local file system, plus conditional updates by etag and durability: an
@@ -42,7 +42,7 @@ pub struct LocalStore {
     order: Arc<Mutex<Order>>,
 }
 
-/// Serialises the moments at which puts take effect.
+/// Serializes the steps at which puts take effect.
 #[derive(Debug)]
 struct Order {
     /// The modification time given to the last file. Etags are made of inode, size and this, so
@@ -65,7 +65,7 @@ impl LocalStore {
         Ok(Self { files: Arc::new(files), base, order: Arc::new(Mutex::new(order)) })
     }
 
-    /// Lists the files of a directory, and what lies among them and is none.
+    /// Lists the regular and special files below a directory.
     async fn list_below(
         self,
         directory: PathBuf,
@@ -136,7 +136,7 @@ fn generic(error: impl std::error::Error + Send + Sync + 'static) -> object_stor
     object_store::Error::Generic { store: NAME, source: Box::new(error) }
 }
 
-/// Lists what is no file below a directory of a store, with names as those of files.
+/// Lists the special files below a directory, named as objects of the store.
 async fn special_below(directory: PathBuf, base: PathBuf) -> Result<Vec<ObjectMeta>> {
     let found = blocking(move || Ok(special::below(&directory))).await?;
     let base = Path::from_absolute_path(base)?;
@@ -149,14 +149,14 @@ async fn special_below(directory: PathBuf, base: PathBuf) -> Result<Vec<ObjectMe
     Ok(found.iter().filter_map(meta).collect())
 }
 
-/// What became of a put.
+/// The outcome of a put.
 enum Outcome {
     Done(String),
     AlreadyExists,
     Changed,
 }
 
-/// Writes a file beside its place and then puts it there.
+/// Writes a temporary file and then moves it to `path`.
 fn put(
     path: &FilePath,
     payload: &PutPayload,
@@ -302,7 +302,7 @@ impl ObjectStore for LocalStore {
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        // Files are looked at before they are read.
+        // Readers call `head` first, so special files are rejected here.
         if options.head {
             let path = self.files.path_to_filesystem(location)?;
             if let Some(what) = blocking(move || special::described(&path)).await? {

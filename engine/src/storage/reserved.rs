@@ -8,7 +8,7 @@ use object_store::path::Path;
 /// The directories of SDFS that have system data in them.
 pub const SYSTEM_DIRECTORIES: [&str; 5] = ["_logs", "_uploads", "catalog", "jobs", "members"];
 
-/// Tells whether a path of SDFS is system data: a file of the cluster's own, or a directory that
+/// Returns whether a path of SDFS is system data: a file of the cluster's own, or a directory that
 /// has only such files. A new kind of system data must be added here.
 #[must_use]
 pub fn is_system_path(path: &Path) -> bool {

@@ -23,8 +23,8 @@ pub(super) fn described(path: &Path) -> std::io::Result<Option<String>> {
     Ok(endless.then(|| "has content but no length, so it is not a regular file".to_owned()))
 }
 
-/// Says whether the kernel makes a content up, as in /proc. An empty log may be written to or renamed
-/// while it is looked at: so the length is asked for once more, after the content was seen.
+/// Returns whether the kernel generates the file's content, as in /proc. An empty log may be
+/// written or renamed concurrently, so the length is checked again after content was seen.
 fn has_content_without_length(path: &Path) -> std::io::Result<bool> {
     let mut file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),

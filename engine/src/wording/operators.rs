@@ -69,7 +69,7 @@ fn logic(case: &CaseExpr) -> Option<Arc<dyn PhysicalExpr>> {
         return None;
     };
     let [(when, then)] = arms else {
-        // What decides is looked for in each part before all of them are joined.
+        // The CASE tests each operand for a deciding value before it evaluates the whole chain.
         let is_chain = other.downcast_ref::<BinaryExpr>().is_some_and(|chain| {
             matches!(chain.op(), Operator::And | Operator::Or)
                 && arms.iter().all(|(_, then)| truth(then) == Some(*chain.op() == Operator::Or))

@@ -16,9 +16,9 @@ use crate::time::TimestampMs;
 use crate::wording::type_sql;
 use crate::{Error, Result};
 
-/// The length of texts and binaries unless told otherwise, as in Flink.
+/// The default length of strings and binaries, as in Flink.
 const DEFAULT_LENGTH: usize = 100;
-/// The length of arrays and maps unless told otherwise, as in Flink.
+/// The default length of arrays and maps, as in Flink.
 const DEFAULT_ENTRIES: usize = 3;
 
 /// The generator of one column.
@@ -220,7 +220,7 @@ impl Column {
             .map_err(|error| self.failed(error))
     }
 
-    /// Returns which rows are not null; `None` where all are.
+    /// Returns which rows are not null; `None` if all are.
     fn validity(&self, numbers: &[u64]) -> Option<NullBuffer> {
         let valid = |row: usize| unit(self.nulls.at(numbers[row])) >= self.null_rate;
         (self.null_rate > 0.0)

@@ -59,8 +59,8 @@ impl DatagenSource {
         let seed = options.number("seed", "a non-negative integer")?.unwrap_or(0);
         let rows_per_second = options.positive("rows-per-second")?.unwrap_or(10_000);
         let number_of_rows = options.number("number-of-rows", "a number of rows")?;
-        // All columns are looked at, also those that are not read: the options of each have to
-        // be valid, and the shortest sequence ends the table.
+        // All columns are planned, even those that are not read: their options must be valid, and
+        // the shortest sequence ends the table.
         let fields = spec.table_schema.fields();
         let columns = column::plan(fields, "", seed, &mut options)?;
         options.finish()?;

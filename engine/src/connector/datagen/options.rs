@@ -31,7 +31,7 @@ impl<'a> Options<'a> {
         option(self.options, key, expected)
     }
 
-    /// Returns an option as a whole number above 0.
+    /// Returns an option as a positive integer.
     pub(super) fn positive(&self, key: &str) -> OptionResult<Option<u64>> {
         const EXPECTED: &str = "a positive integer";
         match self.number(key, EXPECTED)? {

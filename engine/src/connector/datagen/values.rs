@@ -51,7 +51,7 @@ pub(super) fn booleans(draws: RandomStream, numbers: &[u64]) -> ArrayRef {
     Arc::new(BooleanArray::from(values))
 }
 
-/// How long texts and binaries are.
+/// The length of strings and binaries.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Length {
     /// The length, or the largest one.
@@ -71,7 +71,7 @@ impl Length {
     }
 }
 
-/// Makes texts of hexadecimal digits.
+/// Generates hexadecimal strings.
 pub(super) fn texts(draws: RandomStream, numbers: &[u64], length: Length) -> ArrayRef {
     let mut builder = StringViewBuilder::with_capacity(numbers.len());
     let mut text = String::with_capacity(length.most);
@@ -123,7 +123,7 @@ pub(super) fn times(rows: usize, now: TimestampMs) -> ArrayRef {
     Arc::new(Time64MicrosecondArray::from_value(now.rem_euclid(DAY_MS) * 1000, rows))
 }
 
-/// The endless random bytes of a row.
+/// The infinite stream of random bytes of a row.
 struct Bytes {
     draws: RandomStream,
     next: u64,

@@ -201,7 +201,7 @@ impl Options {
         })
     }
 
-    /// Tells whether the table is the standard input.
+    /// Returns whether the table is the standard input.
     pub(super) fn is_input(&self) -> bool {
         self.path == INPUT_PATH
     }
@@ -209,7 +209,7 @@ impl Options {
     /// Returns the standard input or the pipe that the table is, if it is one.
     ///
     /// # Errors
-    /// `Invalid` where other options need files.
+    /// `Invalid` if other options need files.
     pub(super) fn input(&self) -> OptionResult<Option<Input>> {
         let Some(input) = input_at(&self.path) else { return Ok(None) };
         let problem = format!("cannot be used with the {input}");
@@ -323,7 +323,7 @@ fn csv_style(options: &BTreeMap<String, String>) -> OptionResult<CsvStyle> {
     Ok(style)
 }
 
-/// Refuses characters that cannot be told apart.
+/// Rejects a dialect whose special characters are ambiguous.
 fn check_style(style: &CsvStyle) -> OptionResult<()> {
     let other = "a character other than the field delimiter";
     let clash = |key: &str, byte: u8, expected: &str| {

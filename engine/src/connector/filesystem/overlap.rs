@@ -28,7 +28,7 @@ impl<'a> Files<'a> {
         Self { scheme, folder: segments.map(str::to_owned).collect(), pattern }
     }
 
-    /// Tells whether files in the folder of another table may be of this one.
+    /// Returns whether files in the folder of another table may be of this one.
     fn may_hold(&self, other: &Self) -> bool {
         let Some(below) = other.folder.strip_prefix(self.folder.as_slice()) else { return false };
         let below: Vec<&str> = below.iter().map(String::as_str).collect();

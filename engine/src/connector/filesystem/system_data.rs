@@ -14,7 +14,7 @@ use crate::storage::data_directory::{
 };
 use crate::storage::is_system_path;
 
-/// Tells whether a table's path leads into system data.
+/// Returns whether a table's path leads into system data.
 pub(super) fn is_system_data(scheme: &str, path: &Path) -> bool {
     match scheme {
         SDFS => is_system_path(path),
@@ -23,7 +23,8 @@ pub(super) fn is_system_data(scheme: &str, path: &Path) -> bool {
     }
 }
 
-/// Tells whether a directory is one that the cluster fills itself, so that no table is created in it.
+/// Returns whether a directory is one that the cluster fills itself, so that no table is created in
+/// it.
 pub(super) fn is_system_directory(scheme: &str, path: &Path) -> bool {
     scheme == SDFS && matches!(path.as_ref(), "" | "catalog" | "jobs")
 }
@@ -50,7 +51,7 @@ impl SystemData {
         Self::Local(directories.map(str::to_owned).collect())
     }
 
-    /// Tells whether a file, which need not exist, is system data.
+    /// Returns whether a file, which need not exist, is system data.
     pub(super) fn contains(&self, file: &Path) -> bool {
         match self {
             Self::Sdfs => is_system_path(file),

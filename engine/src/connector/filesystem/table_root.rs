@@ -61,7 +61,7 @@ impl TableRoot {
         Ok(Self { store, path, pattern, scheme: scheme.to_owned(), url: url.to_owned() })
     }
 
-    /// Tells whether it is a directory that the cluster fills with its own data.
+    /// Returns whether it is a directory that the cluster fills with its own data.
     pub(super) fn is_system_directory(&self) -> bool {
         is_system_directory(&self.scheme, &self.path)
     }
@@ -94,7 +94,7 @@ impl TableRoot {
         self.scheme != FILE
     }
 
-    /// Tells whether the path has wildcards.
+    /// Returns whether the path has wildcards.
     pub(super) fn is_pattern(&self) -> bool {
         self.pattern.is_some()
     }
@@ -235,7 +235,7 @@ impl TableRoot {
         }
     }
 
-    /// Reads a small file whole; `None` where there is none.
+    /// Reads a small file whole; `None` if there is none.
     pub(super) async fn get(&self, path: &Path) -> Result<Option<Bytes>> {
         let found = match self.store.get(path).await {
             Ok(found) => found.bytes().await,

@@ -53,7 +53,7 @@ fn reserve(generator: &Generator, auctions: &Selection) -> ArrayRef {
 }
 
 fn expires(generator: &Generator, auctions: &Selection) -> ArrayRef {
-    // As long as it takes on average until so many younger auctions are open.
+    // The average time until that many newer auctions are open.
     let events_in_flight = AUCTIONS_IN_FLIGHT * ROUND / AUCTIONS;
     let (draws, config) = (generator.draws(Stream::Length), &generator.config);
     auctions.times(|event| {

@@ -64,12 +64,12 @@ impl Config {
         })
     }
 
-    /// Returns which event is handed out at a place: another one of the same group.
+    /// Returns the event to emit at a position, which is some event of the same group.
     #[inline]
     pub(super) fn event_at(&self, place: u64) -> u64 {
         let first = place / self.group * self.group;
         if self.events.is_some_and(|events| first + self.group > events) {
-            // The last group lacks events to change places with.
+            // The last group is incomplete, so it is not shuffled.
             return place;
         }
         // A prime as the factor makes this a permutation, unless the group is a multiple of it.

@@ -34,23 +34,23 @@ impl Kinds {
         Ok(Self(kinds))
     }
 
-    /// Tells whether events of a type are generated.
+    /// Returns whether events of a type are generated.
     #[inline]
     pub(super) fn contains(self, kind: Kind) -> bool {
         self.0[kind as usize]
     }
 
-    /// Tells whether most events are left out, so that a block makes a small batch.
+    /// Returns whether most events are left out, so that a block makes a small batch.
     pub(super) fn are_rare(self) -> bool {
         !self.contains(Kind::Bid)
     }
 
-    /// Tells whether every event is left out.
+    /// Returns whether every event is left out.
     pub(super) fn are_none(self) -> bool {
         self.0 == [false; 3]
     }
 
-    /// Tells whether no event is left out.
+    /// Returns whether no event is left out.
     pub(super) fn are_all(self) -> bool {
         self.0 == [true; 3]
     }

@@ -15,11 +15,11 @@ pub(super) const AUCTIONS: u64 = 3;
 
 const FIRST_PERSON: u64 = 1000;
 const FIRST_AUCTION: u64 = 1000;
-/// Ids ahead of the newest that are drawn as well, so that some are not known yet.
+/// How far chosen ids may exceed the newest one, so that some refer to future events.
 const LEAD: u64 = 10;
 const ACTIVE_PEOPLE: u64 = 1000;
 pub(super) const AUCTIONS_IN_FLIGHT: u64 = 100;
-/// One of so many ids is hot.
+/// The distance between hot ids.
 const HOT_EVERY: u64 = 100;
 
 /// A column of one type of events.
@@ -42,7 +42,7 @@ pub(super) fn columns(kind: Kind) -> &'static [Column] {
     }
 }
 
-/// What each stream of random numbers decides.
+/// The purpose of each stream of random numbers.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Stream {
     Name,

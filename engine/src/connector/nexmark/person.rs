@@ -85,8 +85,8 @@ fn extra(generator: &Generator, people: &Selection) -> ArrayRef {
     })
 }
 
-/// Builds texts of about `bytes` bytes that are in no pool. People are one event in fifty, so
-/// copying their texts costs little.
+/// Builds strings of about `bytes` bytes without a pool. Only one event in fifty is a person, so
+/// copying is cheap.
 fn built(people: &Selection, bytes: usize, text: impl Fn(u64, &mut dyn FnMut(&str))) -> ArrayRef {
     let block = (people.numbers.len() * bytes).max(1) as u32;
     let mut builder = StringViewBuilder::with_capacity(people.len()).with_fixed_block_size(block);

@@ -23,7 +23,7 @@ use crate::{Error, Result};
 /// would let the source run ahead of its siblings in event time.
 const BLOCKS_PER_BATCH: usize = 8;
 
-/// What is generated for each column of a schema.
+/// The generator of each column of a schema.
 #[derive(Debug, Clone)]
 pub(super) struct ColumnPlan {
     schema: SchemaRef,
@@ -95,8 +95,8 @@ fn plan_column(field: &Field) -> OptionResult<Planned> {
             return Err(OptionError::new(
                 OptionSubject::Column(name.to_owned()),
                 format!(
-                    "connector 'nexmark' has no column '{name}' of type {}, only event_type INT and \
-                 the rows person, auction and bid",
+                    "connector 'nexmark' has no column '{name}' of type {}, only event_type INT \
+                     and the rows person, auction and bid",
                     type_sql(data_type)
                 ),
             ));
@@ -155,7 +155,7 @@ impl NexmarkReader {
         Self { counter, generator, kinds, plan, remaining, numbers: Vec::new() }
     }
 
-    /// Adds the wanted ones of the events that are handed out at these places.
+    /// Adds the events at these positions that pass the filter.
     fn add(&mut self, places: Range<u64>) {
         let (kinds, config) = (self.kinds, &self.generator.config);
         let is_wanted = |event: &u64| kinds.contains(Kind::of(*event));
@@ -169,7 +169,7 @@ impl NexmarkReader {
         }
     }
 
-    /// Gathers the numbers of a batch; says why there are none.
+    /// Collects the event numbers of a batch. If there are none, returns the result of the read.
     fn gather(&mut self) -> Option<Read> {
         self.numbers.clear();
         let paced = self.counter.pace.is_some();

@@ -12,9 +12,9 @@ use super::{Kind, texts::Pool};
 pub(super) struct Selection {
     /// The number of each event of the type.
     pub(super) numbers: Vec<u64>,
-    /// The row of each; `None` where every row of the batch is of the type.
+    /// The row of each; `None` if every row of the batch is of the type.
     rows: Option<Vec<u32>>,
-    /// Which rows are of the type; `None` where all are.
+    /// Which rows are of the type; `None` if all are.
     nulls: Option<NullBuffer>,
     len: usize,
 }
@@ -37,7 +37,7 @@ impl Selection {
         self.len
     }
 
-    /// Returns which rows are of the type; `None` where all are.
+    /// Returns which rows are of the type; `None` if all are.
     pub(super) fn nulls(&self) -> Option<NullBuffer> {
         self.nulls.clone()
     }

@@ -23,7 +23,7 @@ pub(crate) struct FirstRecord {
     pub(crate) excess: Option<ExceededLimit>,
 }
 
-/// Reads the first record from the beginning of a file, or returns `None` where `content` holds
+/// Reads the first record from the beginning of a file, or returns `None` if `content` holds
 /// only a part of it. `ended` says that there is no more.
 pub(crate) fn first_record(content: &[u8], ended: bool, style: &CsvStyle) -> Option<FirstRecord> {
     let begin = bom_length(content, ended)?;
@@ -95,7 +95,8 @@ pub(crate) fn hint(
         _ if taken_for_data && !names_some => {
             let columns = columns.join(", ");
             format!(
-                "if this line is a header ('csv.header'), its names differ from the columns {columns}"
+                "if this line is a header ('csv.header'), its names differ from the columns \
+                 {columns}"
             )
         }
         _ if taken_for_data => {

@@ -19,7 +19,7 @@ use crate::{Error, Result};
 pub(crate) struct CsvDecoder {
     records: Records,
     schema: SchemaRef,
-    /// The place of each wanted column in a record.
+    /// The field index of each requested column.
     places: Vec<usize>,
     /// The number of fields of a record.
     width: usize,
@@ -88,7 +88,8 @@ impl CsvDecoder {
             let reason = shortened(&reason);
             misfits.push((row, format!("field {} '{}': {reason}", place + 1, field.name())));
         };
-        // A number in quotes is a number, and nothing in quotes is none.
+        // Quoting affects only strings: a quoted number is a number, and a quoted null literal is
+        // NULL.
         let can_be_empty =
             matches!(field.data_type(), DataType::Utf8View | DataType::Utf8 | DataType::LargeUtf8);
         let mut values = Vec::with_capacity(records.count());

@@ -102,7 +102,7 @@ impl Records {
         self.widths.len()
     }
 
-    /// Tells whether it stands between two records.
+    /// Returns whether it stands between two records.
     pub(crate) fn is_outside(&self) -> bool {
         self.state == State::Outside
     }

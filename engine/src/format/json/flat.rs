@@ -84,10 +84,10 @@ impl<'a> Column<'a> {
     }
 }
 
-/// What stands before each value of a line, from the end of the one before, and the value's column.
+/// For each value of a line, the text since the previous value, and its column.
 type Layout<'a> = Vec<(&'a str, Option<usize>)>;
 
-/// Reads one line. Its methods return `None` where something else comes than they read.
+/// Reads one line. Its methods return `None` if something else comes than they read.
 struct Scanner<'a> {
     text: &'a str,
     at: usize,

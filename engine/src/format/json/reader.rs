@@ -42,7 +42,7 @@ pub(crate) struct JsonDecoder {
 }
 
 impl JsonDecoder {
-    /// Makes one for the columns in `schema`; the next row begins on `line`.
+    /// Creates a decoder for the columns of `schema`. The next row begins on `line`.
     pub(crate) fn new(schema: &SchemaRef, line: u64) -> Self {
         let decoded = if schema.fields().is_empty() {
             Arc::new(Schema::new(vec![Field::new("", DataType::Boolean, true)]))
@@ -82,7 +82,7 @@ impl JsonDecoder {
         self.lines.extend_from_slice(text);
     }
 
-    /// Ends the line that is being read; a blank one is no row.
+    /// Ends the current line. A blank line is not a row.
     fn end_line(&mut self) {
         self.dropped.extend(self.oversized());
         self.is_oversized = false;
@@ -161,8 +161,8 @@ impl JsonDecoder {
     }
 }
 
-/// Feeds lines to Arrow's decoder and returns how many bytes it has taken. They are fed one by one, so
-/// that no value spans lines and passes the limit on nesting that way.
+/// Feeds lines to Arrow's decoder and returns how many bytes it has taken. They are fed one by one,
+/// so that no value spans lines and passes the limit on nesting that way.
 fn tokenize(decoder: &mut Decoder, lines: &[u8]) -> Result<usize, ArrowError> {
     let (mut taken, mut count) = (0, 0);
     while taken < lines.len() {
@@ -183,7 +183,7 @@ fn tokenize(decoder: &mut Decoder, lines: &[u8]) -> Result<usize, ArrowError> {
     Ok(taken)
 }
 
-/// Tells whether a column is, or contains, numbers that are decoded as text.
+/// Returns whether a column is, or contains, numbers that are decoded as text.
 fn is_text_first(field: &FieldRef) -> bool {
     decoded_type(field.data_type()) != *field.data_type()
 }
@@ -236,8 +236,7 @@ fn parse_struct(
     StructArray::try_new(fields.clone(), columns, rows.nulls().cloned())
 }
 
-/// Names a part of a column, for complaints, as the column: what has no column of its own is told
-/// by the one that it is in.
+/// Gives a nested field the name of its column, which is the name that errors report.
 fn named_as(part: &FieldRef, of: &FieldRef) -> FieldRef {
     Arc::new(part.as_ref().clone().with_name(of.name()))
 }
@@ -264,14 +263,14 @@ fn parse_texts(texts: &StringViewArray, field: &FieldRef) -> Result<ArrayRef, Ar
     }
 }
 
-/// Writes whole numbers such as `1.0` and `1e3` without point and exponent.
+/// Rewrites integers such as `1.0` and `1e3` without a point or exponent.
 fn without_points(texts: &StringViewArray) -> StringViewArray {
     let has_point = |text: &str| text.bytes().any(|byte| matches!(byte, b'.' | b'e' | b'E'));
     if !texts.iter().flatten().any(has_point) {
         return texts.clone();
     }
     let whole = |text: &str| {
-        // Beyond 2^53 a DOUBLE does not tell whole numbers apart.
+        // Above 2^53 a DOUBLE cannot represent every integer.
         let number = text.parse::<f64>().ok().filter(|number| number.abs() <= 2_f64.powi(53))?;
         (number.fract() == 0.0).then(|| (number as i64).to_string())
     };

@@ -81,7 +81,7 @@ static PLAIN: LazyLock<EncoderOptions> = LazyLock::new(EncoderOptions::default);
 /// Numbers of which some are not finite.
 struct Numbers<'a> {
     finite: NullableEncoder<'a>,
-    /// What stands for those that are not.
+    /// The strings for the non-finite values.
     texts: Vec<Option<&'static str>>,
 }
 

@@ -14,7 +14,7 @@ use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Fetches the last so many bytes of a file at once: the footer of most.
+/// The size of the first read from the end of a file, which covers most footers.
 const FOOTER_BYTES: usize = 64 << 10;
 
 /// The ranges of bytes that are asked for together: the wanted columns of a row group.
@@ -34,9 +34,10 @@ pub(crate) struct ParquetBytes {
 
 #[derive(Default)]
 struct Ahead {
-    /// By the place of their request.
+    /// The prefetches, by the index of their request.
     fetches: BTreeMap<usize, Fetch>,
-    /// The last request that was fetched ahead: none before it is any more, so nothing is fetched twice.
+    /// The last request that was fetched ahead: none before it is any more, so nothing is fetched
+    /// twice.
     last: usize,
 }
 

@@ -40,7 +40,7 @@ impl Predicate {
         Ok(Self { expr, schema })
     }
 
-    /// Tells for each row whether it meets the condition. Rows may have more columns than it needs.
+    /// Evaluates the predicate for each row. The batch may have additional columns.
     fn evaluate(&self, rows: &RecordBatch) -> Result<BooleanArray, ArrowError> {
         let columns =
             adapt_fields(rows.columns(), rows.schema_ref().fields(), self.schema.fields())?;
@@ -84,9 +84,9 @@ impl RecordingFilter {
 /// Tracks the row number in the file as filtered rows are returned.
 #[derive(Debug)]
 pub(crate) struct RowCursor {
-    /// The rows that are still to be looked at or to come, in their order.
+    /// The rows that have not been passed yet, in order.
     rows: VecDeque<Range<u64>>,
-    /// What was chosen of them; `None` where all are.
+    /// Which of them matched, or `None` if there is no predicate.
     chosen: Option<Chosen>,
 }
 
@@ -125,7 +125,8 @@ impl RowCursor {
     }
 }
 
-/// Returns how many rows were looked at to choose the next `count`, and forgets them.
+/// Returns how many rows were scanned to produce the next `count` matches, and discards their
+/// results.
 fn looked_at(chosen: &Chosen, mut count: usize) -> usize {
     let mut chosen = chosen.lock().unwrap_or_else(PoisonError::into_inner);
     let mut rows = 0;

@@ -54,13 +54,12 @@ pub(crate) async fn candidates<F: AsyncFileReader + Clone + Send + Unpin + 'stat
     Ok(rows)
 }
 
-/// Tells whether something that is described as a whole may have rows that meet a condition.
+/// Returns whether the statistics allow any row to match a predicate.
 fn may_be_met(part: &PruningPredicate, statistics: &impl PruningStatistics) -> bool {
     part.prune(statistics).map_or(true, |kept| kept.contains(&true))
 }
 
-/// Returns the rows of the pages of a row group that may meet all parts of a condition, counted from
-/// its first row.
+/// Returns the rows of a row group whose pages may match all conjuncts, relative to its first row.
 fn pages(
     parts: &[Arc<PruningPredicate>],
     statistics: &Statistics<'_>,
@@ -90,8 +89,7 @@ fn pages(
     ranges
 }
 
-/// Tells by the Bloom filters of a row group, where it has some, that it has none of the values that a
-/// part of a condition asks for.
+/// Returns whether the Bloom filters of a row group rule out a conjunct.
 async fn lacks_values<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
     file: &F,
     metadata: &ArrowReaderMetadata,
@@ -107,7 +105,7 @@ async fn lacks_values<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
         let found = converter.arrow_field().data_type();
         let Some(leaf) = converter.parquet_column_index() else { continue };
         let wanted = predicate.schema.field_with_name(&name).map(Field::data_type);
-        // What is looked up is hashed as the file has it.
+        // A value is hashed in the file's type.
         let is_same =
             |wanted: &DataType| wanted == found || found.is_string() && wanted.is_string();
         let column = metadata.metadata().row_group(group).column(leaf);
@@ -125,7 +123,7 @@ async fn lacks_values<F: AsyncFileReader + Clone + Send + Unpin + 'static>(
     Ok(has_filters && !parts.iter().all(|part| may_be_met(part, &filters)))
 }
 
-/// What a file says of a row group or of its pages.
+/// The statistics of a row group or of its pages.
 #[derive(Clone, Copy)]
 struct Statistics<'a> {
     metadata: &'a ArrowReaderMetadata,

@@ -26,10 +26,11 @@ use crate::error::PARQUET_STORE;
 use crate::wording::tidy;
 use crate::{Error, Result};
 
-/// What is decoded at a time of a column, at most, by the usual sizes of pages and dictionaries.
+/// An upper estimate of a column's decoded data at any time, from typical page and dictionary
+/// sizes.
 const DECODED_BYTES: i64 = 2 << 20;
 
-/// What is kept of the columns of a condition that are wanted as well, rather than decoded twice.
+/// The cache size for predicate columns that are also projected, to avoid decoding them twice.
 const CHOSEN_BYTES: usize = 16 << 20;
 
 /// Row groups with fewer rows are read together.
@@ -42,7 +43,7 @@ pub(crate) struct ParquetFile {
     file: ParquetBytes,
     metadata: ArrowReaderMetadata,
     leaves: Vec<usize>,
-    /// What rows meet, and the leaves that tell.
+    /// The predicate, and the leaf columns that it reads.
     predicate: Option<(Predicate, Vec<usize>)>,
     /// The rows that may meet it, in order.
     candidates: Vec<Range<u64>>,
@@ -55,7 +56,7 @@ pub(crate) struct ParquetRows {
     places: RowCursor,
     /// The row before which reading ends.
     end: u64,
-    /// What is in memory of the file while it is being read.
+    /// The estimated memory use while reading.
     held_bytes: usize,
 }
 
@@ -153,7 +154,7 @@ impl ParquetFile {
         Ok(ParquetRows { rows, places, end, held_bytes, file: self })
     }
 
-    /// Returns the leaves that are wanted and those of the condition.
+    /// Returns the projected leaf columns and those of the predicate.
     fn all_leaves(&self) -> Vec<usize> {
         let of_predicate = self.predicate.iter().flat_map(|(_, leaves)| leaves);
         let mut leaves: Vec<usize> = self.leaves.iter().chain(of_predicate).copied().collect();
@@ -217,7 +218,7 @@ impl ParquetRows {
         if self.ended() { 0 } else { self.held_bytes }
     }
 
-    /// Tells whether the rows that were returned are known to be all.
+    /// Returns whether the rows that were returned are known to be all.
     pub(crate) fn ended(&self) -> bool {
         self.places.next().is_none()
     }
@@ -275,8 +276,8 @@ fn batch_rows(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     rows.unwrap_or(i64::MAX).clamp(1, TARGET_BATCH_ROWS as i64) as usize
 }
 
-/// Returns what reading leaves takes: the wanted columns of a row group as they are in the file, and
-/// of each a page and a dictionary that are decoded.
+/// Returns what reading leaves takes: the wanted columns of a row group as they are in the file,
+/// and of each a page and a dictionary that are decoded.
 fn held_bytes(metadata: &ParquetMetaData, leaves: &[usize]) -> usize {
     let bytes = |group: &RowGroupMetaData| {
         let column = |leaf: &usize| {

@@ -25,7 +25,7 @@ pub(crate) fn accumulator(function: &str, args: &AccumulatorArgs) -> Option<Box<
     Some(Box::new(Sliding { older, newer, of_newer, finish }))
 }
 
-/// Tells whether there is an accumulator for a function.
+/// Returns whether there is an accumulator for a function.
 pub(crate) fn has(function: &str) -> bool {
     finish_of(function).is_some()
 }
@@ -100,7 +100,7 @@ impl Moments {
 
 #[derive(Debug)]
 struct Sliding {
-    /// For each of the older rows, the oldest last, what it and those behind it here come to.
+    /// For each older row, oldest last, the aggregate of it and the newer rows in this stack.
     older: Vec<Moments>,
     newer: Vec<Point>,
     of_newer: Moments,

@@ -104,7 +104,7 @@ pub(crate) fn floor_cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, Ar
     map_leaves(array, to, &floor_cast_leaf)
 }
 
-/// Does so with values that are no rows, arrays or maps.
+/// Does the cast of [`floor_cast`] for a non-nested type.
 fn floor_cast_leaf(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
     match (array.data_type(), to) {
         (DataType::Timestamp(from, _), DataType::Timestamp(unit, _))

@@ -89,7 +89,7 @@ pub fn interval_length(interval: IntervalMonthDayNano) -> i128 {
     days * DAY_NANOS + i128::from(interval.nanoseconds)
 }
 
-/// Returns the interval of a length in days and nanoseconds, `None` where days are not enough.
+/// Returns the interval of a length in days and nanoseconds, `None` if days are not enough.
 fn interval_of(length: i128) -> Option<IntervalMonthDayNano> {
     let days = i32::try_from(length / DAY_NANOS).ok()?;
     Some(IntervalMonthDayNano::new(0, days, (length % DAY_NANOS) as i64))

@@ -105,8 +105,8 @@ impl Averages {
         Some(Self { precision: *precision, scale: *scale, factor })
     }
 
-    /// Makes averages of what the state of DataFusion's AVG has: numbers of values and their sums, or lists
-    /// of distinct values.
+    /// Makes averages of what the state of DataFusion's AVG has: numbers of values and their sums,
+    /// or lists of distinct values.
     fn column(&self, state: &[ArrayRef]) -> Result<Decimal128Array> {
         let averages = match state {
             [counts, sums] => self.of_sums(counts.as_primitive(), sums),

@@ -77,7 +77,7 @@ fn cut_float(number: f64, digits: i64) -> f64 {
     }
 }
 
-/// Rounds to so many digits after the point, halves away from zero.
+/// Rounds to `digits` decimal places, half away from zero.
 fn round_float(number: f64, digits: i64) -> f64 {
     /// How far a product may be off, as a part of it.
     const ERROR: f64 = 4.0 * f64::EPSILON;
@@ -95,8 +95,8 @@ fn round_float(number: f64, digits: i64) -> f64 {
     scale.back(shifted.trunc() + up)
 }
 
-/// Tells whether the first digit that rounding to `digits` after the point takes away is 5 or more, of a
-/// number that is written as in `1.5e-3`.
+/// Returns whether the first digit that rounding to `digits` after the point takes away is 5 or
+/// more, of a number that is written as in `1.5e-3`.
 fn is_half_or_more(text: &str, digits: i64) -> bool {
     let Some((mantissa, exponent)) = text.split_once('e') else { return false };
     let Ok(exponent) = exponent.parse::<i64>() else { return false };
@@ -114,14 +114,14 @@ struct Scale {
 }
 
 impl Scale {
-    /// Returns `None` where a number has no digits to take away.
+    /// Returns `None` if a number has no digits to take away.
     fn new(digits: i64) -> Option<Self> {
         let digits = i32::try_from(digits.max(-i64::from(f64::MAX_10_EXP))).ok()?;
         let power = 10_f64.powi(digits.abs());
         (digits <= f64::MAX_10_EXP).then_some(Self { digits, power })
     }
 
-    /// Returns `None` where all digits stand before the point.
+    /// Returns `None` if all digits stand before the point.
     fn shifted(self, number: f64) -> Option<f64> {
         let shifted = if self.digits >= 0 { number * self.power } else { number / self.power };
         (shifted.abs() < 2_f64.powi(52)).then_some(shifted)
@@ -157,7 +157,8 @@ fn doubles(numbers: &ArrayRef) -> Result<Float64Array> {
     Ok(reals.unary(written_alike))
 }
 
-/// Returns how many digits after the point are left of each row's number: none where that is not said.
+/// Returns how many digits after the point are left of each row's number: none where that is not
+/// said.
 fn digits(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     match args.args.get(1) {
         Some(digits) => Ok(cast(&digits.to_array(args.number_rows)?, &DataType::Int64)?),

@@ -179,14 +179,14 @@ fn compared(planned: &FieldRef, found: &ArrayRef) -> Result<(), String> {
     Ok(())
 }
 
-/// Tells whether a table can have a column of a type. All kinds of texts have one name.
+/// Returns whether a table can have a column of a type. All kinds of texts have one name.
 fn is_of_tables(data_type: &DataType) -> bool {
     let of_tables = sql_type(data_type);
     let is_time = matches!(data_type, DataType::Time32(_) | DataType::Time64(_));
     type_sql(&of_tables) == type_sql(data_type) && (!is_time || of_tables == *data_type)
 }
 
-/// Calls a scalar function; `None` where it does not take the arguments or fails on them.
+/// Calls a scalar function; `None` if it does not take the arguments or fails on them.
 fn scalar_result(udf: &Arc<ScalarUDF>, case: &Case) -> Option<Result<(), String>> {
     let rows = case.rows()?;
     let args = case.args(&rows)?;
@@ -261,7 +261,7 @@ fn scalar_functions_return_the_types_that_are_planned() {
     assert!(untried.len() < 20, "never called: {untried:?}");
 }
 
-/// Computes an aggregate; `None` where it does not take the arguments or fails on them.
+/// Computes an aggregate; `None` if it does not take the arguments or fails on them.
 fn aggregate_result(udf: &Arc<AggregateUDF>, case: &Case) -> Option<Result<(), String>> {
     let rows = case.rows()?;
     let args = case.args(&rows)?;

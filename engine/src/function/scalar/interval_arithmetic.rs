@@ -79,8 +79,8 @@ impl ExprPlanner for IntervalArithmetic {
         if adds.is_none() && !multiplies {
             return Ok(PlannerResult::Original(expr));
         }
-        // What has no type is complained about elsewhere. The operands of long chains stand on the
-        // right: the chain is not looked at again for each of them.
+        // Type errors are reported elsewhere. The right operand is typed first, so that a long
+        // chain on the left is not typed again for each of its operands.
         let Ok(right) = expr.right.get_type(schema) else {
             return Ok(PlannerResult::Original(expr));
         };
@@ -122,7 +122,7 @@ fn is_duration(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Duration(_))
 }
 
-/// Tells whether an expression is an interval. A sum of them begins with one, and a product is a
+/// Returns whether an expression is an interval. A sum of them begins with one, and a product is a
 /// call by now.
 fn is_interval(mut expr: &Expr, schema: &DFSchema) -> bool {
     while let Expr::BinaryExpr(BinaryExpr { left, op, .. }) = expr {
@@ -164,7 +164,7 @@ fn is_of_days(by: &Expr, schema: &DFSchema) -> bool {
     }
 }
 
-/// Tells whether milliseconds are a whole number times some days.
+/// Returns whether an expression in milliseconds is an integer times a number of days.
 fn is_number_of_days(milliseconds: &Expr, schema: &DFSchema) -> bool {
     let Expr::Cast(cast) = milliseconds else { return false };
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Multiply, right }) = cast.expr.as_ref()

@@ -65,7 +65,7 @@ impl Extractor {
         Ok(Self { regex, groups })
     }
 
-    /// Makes one of an expression with flags before it.
+    /// Compiles a pattern with flags.
     fn with_flags(pattern: &str, flags: Option<&str>) -> Result<Self> {
         match flags.unwrap_or_default() {
             "" => Self::new(pattern),

@@ -26,7 +26,7 @@ pub fn session_parts() -> [Arc<WindowUDF>; 3] {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct SessionPart {
-    /// Its place among [`SESSION_PARTS`].
+    /// The index in [`SESSION_PARTS`].
     part: usize,
     signature: Signature,
 }

@@ -203,7 +203,7 @@ fn time_out_of_range(of: &[&str]) -> Option<String> {
     Some(format!("{value}{unit} since 1970 is out of range for a timestamp"))
 }
 
-/// The expression itself is drawn over several lines.
+/// Condenses the `regex` crate's multi-line error, which repeats the expression.
 fn regular_expression(drawn: &[&str]) -> Option<String> {
     let mut lines = drawn[0].lines().map(str::trim).filter(|line| !line.is_empty());
     let expression = lines.next()?;

@@ -176,7 +176,7 @@ impl CommitLog {
         let files: BTreeSet<_> = names.filter_map(|name| CommitRange::of_name(name)).collect();
         let last = self.end.next.checked_sub(1);
         if last.is_some_and(|last| !packs::holds(&files, last)) {
-            // The table was removed and made anew.
+            // The table was deleted and created again.
             *self = Self::default();
         }
         let cover = packs::cover(&files, self.end.next);
@@ -403,7 +403,7 @@ async fn create(root: &TableRoot, file: CommitRange, content: &Value) -> Result<
     }
 }
 
-/// Reads a commit or a pack of them; `None` where the file is not there.
+/// Reads a commit or a pack of them; `None` if the file is not there.
 async fn read(root: &TableRoot, file: CommitRange) -> Result<Option<Vec<(u64, Commit)>>> {
     let path = path_of(root, file);
     let Some(bytes) = root.get(&path).await? else { return Ok(None) };

@@ -2,7 +2,8 @@
 //!
 //! The overwrite replaces the files in its *scope* (the whole table, or some partitions) that were
 //! in the table when the job started, its *base*. Rows that other jobs append later stay. If the
-//! query reads the table, the overwrite fails unless it is certain that the query read just the base.
+//! query reads the table, the overwrite fails unless it is certain that the query read just the
+//! base.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +60,7 @@ impl TargetRead {
     }
 }
 
-/// What an INSERT OVERWRITE statement tells its sink, beyond the table's options.
+/// The parts of an INSERT OVERWRITE statement that its sink needs, beyond the table's options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OverwriteClause {
     /// The values of the PARTITION clause, each as [`partition_folder`] names it.
@@ -93,7 +94,7 @@ impl OverwriteClause {
     }
 }
 
-/// Tells whether a table's options ask for dynamic overwrites.
+/// Returns whether a table's options ask for dynamic overwrites.
 pub(crate) fn is_dynamic(options: &BTreeMap<String, String>) -> OptionResult<bool> {
     match options.get(MODE) {
         None => Ok(false),
@@ -111,7 +112,7 @@ pub(crate) struct Base {
     pub(crate) is_exact: bool,
 }
 
-/// What the commit of an overwrite does to the files that are in the table.
+/// The effect of an overwrite on the files that are in the table.
 #[derive(Debug, Default)]
 pub(crate) struct Replacement {
     pub(crate) removes: Vec<String>,
@@ -150,7 +151,7 @@ impl Overwrite {
         Ok(Self { table: table.to_owned(), columns, clause, is_dynamic })
     }
 
-    /// Checks that the scope can be told from the rest of the table.
+    /// Checks that each file is clearly inside or outside the scope.
     pub(crate) fn check(&self, files: &[String]) -> Result<()> {
         let written = BTreeSet::new();
         files.iter().try_for_each(|file| self.covers(file, &written).map(drop))
@@ -214,7 +215,7 @@ impl Overwrite {
         ))
     }
 
-    /// Tells whether a file is in the scope.
+    /// Returns whether a file is in the scope.
     fn covers(&self, file: &str, written: &BTreeSet<Partition>) -> Result<bool> {
         if self.clause.partition.is_empty() && !self.is_dynamic {
             return Ok(true);

@@ -107,7 +107,7 @@ fn table_of_commit(name: &str) -> Option<&str> {
     CommitRange::of_name(&name[table.len() + 1..]).map(|_| table)
 }
 
-/// Tells whether a name ends with the format's extension, or with that and a compression's.
+/// Returns whether a name ends with the format's extension, or with that and a compression's.
 fn has_extension(name: &str, format: Format) -> bool {
     let mut extensions = name.rsplit('.').take(name.matches('.').count());
     if format != Format::Parquet && Compression::of_file_name(name) != Compression::None {

@@ -98,7 +98,7 @@ impl CommitRange {
 pub(crate) fn cover(files: &BTreeSet<CommitRange>, next: u64) -> Vec<CommitRange> {
     let mut cover = Vec::new();
     let mut next = next;
-    // Nobody deletes single commits but whoever replaces them: a number that is missing is none.
+    // Commits are deleted only after they are packed, so a missing number was never used.
     while let Some(found) = holder(files, next).or_else(|| {
         let after = CommitRange { first: next, last: u64::MAX };
         files.range(after..).next().and_then(|file| holder(files, file.first))
@@ -116,12 +116,13 @@ pub(crate) fn gaps(cover: &[CommitRange], next: u64) -> Vec<CommitRange> {
     gaps.map(|(expected, _)| CommitRange::one(expected)).collect()
 }
 
-/// Tells whether one of the files has a commit.
+/// Returns whether one of the files has a commit.
 pub(crate) fn holds(files: &BTreeSet<CommitRange>, number: u64) -> bool {
     holder(files, number).is_some()
 }
 
-/// Finds the file to read a commit from: the largest that begins with it, else the smallest that has it.
+/// Finds the file to read a commit from: the largest that begins with it, else the smallest that
+/// has it.
 fn holder(files: &BTreeSet<CommitRange>, number: u64) -> Option<CommitRange> {
     let all = || CommitRange::holders_of(number).filter(|file| files.contains(file));
     all().rfind(|file| file.first == number).or_else(|| all().next())

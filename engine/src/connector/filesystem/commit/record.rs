@@ -90,7 +90,7 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// Tells whether INSERT OVERWRITE makes it.
+    /// Returns whether INSERT OVERWRITE makes it.
     pub(crate) fn replaces(self) -> bool {
         matches!(self, Self::Overwrite | Self::Replace)
     }
@@ -157,7 +157,7 @@ impl Commit {
         if self.change == Change::Replace { 2 } else { 1 }
     }
 
-    /// Tells whether this commit undoes another one.
+    /// Returns whether this commit undoes another one.
     pub(crate) fn undoes(&self, other: &Self) -> bool {
         let (Change::RollBack, Some(mine), Some(other)) =
             (self.change, &self.author, &other.author)

@@ -25,7 +25,7 @@ pub(crate) struct Partitioner {
 }
 
 impl Partitioner {
-    /// Makes one for rows of `schema`.
+    /// Creates a partitioner for rows of `schema`.
     pub(crate) fn new(schema: &SchemaRef, columns: &[usize]) -> Result<Self> {
         let kept = (0..schema.fields().len()).filter(|index| !columns.contains(index));
         let kept = kept.collect::<Vec<_>>();

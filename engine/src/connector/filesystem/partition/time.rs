@@ -19,7 +19,7 @@ impl Pattern {
         &self.0
     }
 
-    /// Returns a name in the pattern that is none of these columns.
+    /// Returns a name in the pattern that is not one of `columns`.
     pub(crate) fn unknown(&self, columns: &[&str]) -> Option<&str> {
         self.0.split('$').skip(1).find_map(|rest| {
             let is_known = columns.iter().any(|column| rest.starts_with(column));
@@ -28,7 +28,7 @@ impl Pattern {
         })
     }
 
-    /// Puts values in the places of their columns; `None` where one of these is null.
+    /// Substitutes values for their columns. Returns `None` if one of them is NULL.
     fn fill(&self, mut values: Vec<(String, Option<String>)>) -> Option<String> {
         // One column's name may begin with another's.
         values.sort_by_key(|(column, _)| std::cmp::Reverse(column.len()));

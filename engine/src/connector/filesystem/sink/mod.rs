@@ -58,8 +58,8 @@ impl FilesystemSink {
         let options = Options::parse(options)?;
         if options.is_input() {
             return Err(Error::Invalid(
-                "'path' = '-' is the standard input, which is only read: connector 'print' writes to \
-                 the standard output"
+                "'path' = '-' is the standard input, which cannot be written: use connector \
+                 'print' for the standard output"
                     .to_owned(),
             ));
         }

@@ -67,7 +67,7 @@ pub(crate) async fn check_not_a_file(root: &TableRoot, folder: &str) -> Result<(
     Ok(())
 }
 
-/// Tells whether every store can hold a file of this name.
+/// Returns whether every store can hold a file of this name.
 pub(crate) fn is_portable(name: &str) -> bool {
     // The local store hides names that end with `#` and digits.
     let is_temporary = name

@@ -110,10 +110,10 @@ impl Part {
 pub(crate) struct Content {
     /// Gets whole parts until the end, so that it keeps none in memory.
     upload: BufWriter,
-    /// The file as people know it.
+    /// The file's name in messages.
     display: String,
     bytes: u64,
-    /// What waits for its upload: first what lies in the spool, then what is in memory.
+    /// Content that has not been uploaded: first the spooled part, then the part in memory.
     spooled: Vec<Extent>,
     spooled_bytes: usize,
     waiting: VecDeque<Bytes>,

@@ -35,7 +35,7 @@ impl Spool {
         let bytes = content.iter().map(Bytes::len).sum();
         self.with_file(move |file| {
             if start == 0 {
-                // What was there is not needed any more.
+                // The old content is no longer needed.
                 file.set_len(0)?;
             }
             file.seek(SeekFrom::Start(start))?;
@@ -102,7 +102,7 @@ impl Spool {
     ) -> Result<T> {
         let file = Arc::clone(&self.file);
         let done = crate::spawn_blocking(&tokio::runtime::Handle::current(), move || {
-            // A file is whole whatever happened to whoever had it.
+            // The file is still usable if a holder of the lock panicked.
             let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
             let file = match &mut *file {
                 Some(file) => file,

@@ -283,7 +283,7 @@ impl SinkWriter for TableWriter {
         let rows = RecordBatch::try_new(Arc::clone(&self.schema), rows.columns().to_vec())
             .map_err(|error| Error::compute("write rows into a table", error))?;
         self.close_old().await?;
-        // With the texts of rows that were left out, which a view keeps.
+        // This includes the strings of filtered-out rows, which string views keep alive.
         self.gathered_bytes += rows.get_array_memory_size();
         self.gathered.push(rows);
         let waits = self.is_crowded() && (self.gathered_bytes as u64) < self.held_bytes_max / 4;

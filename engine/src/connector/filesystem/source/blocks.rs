@@ -33,11 +33,12 @@ pub(crate) struct Blocks {
     ended: bool,
 }
 
-/// Where a text comes from.
+/// The source of the blocks.
 enum Origin {
     /// With its next block, where that is being fetched.
     File(Box<FileBlocks>, Option<Ahead>),
-    /// As it comes, though only whole records: what has been read must not wait for the rest of one.
+    /// As it comes, though only whole records: what has been read must not wait for the rest of
+    /// one.
     Input(InputBlocks, WholeRecords),
 }
 
@@ -48,8 +49,8 @@ struct WholeRecords {
 }
 
 impl WholeRecords {
-    /// Takes the next block and returns the records that are whole, if there are any. Without a block
-    /// the last one is.
+    /// Takes the next block and returns the records that are whole, if there are any. Without a
+    /// block the last one is.
     fn push(&mut self, block: Option<&Bytes>) -> Option<Bytes> {
         let begun = self.begun.len();
         self.begun.extend_from_slice(block.map(|block| &block[..]).unwrap_or_default());
@@ -73,7 +74,7 @@ type Ahead = AbortOnDropHandle<Result<(Option<Bytes>, FileBlocks)>>;
 struct FileBlocks {
     root: TableRoot,
     meta: ObjectMeta,
-    /// What the file keeps when it is renamed.
+    /// The file's identity, which survives renaming.
     identity: String,
     /// The etag that it has to keep, where nothing else tells it from a file that replaces it.
     etag: Option<String>,
@@ -243,7 +244,8 @@ impl Blocks {
 }
 
 impl FileBlocks {
-    /// Returns the next block. From the second on, that after it is fetched ahead where the file is remote.
+    /// Returns the next block. From the second on, that after it is fetched ahead where the file is
+    /// remote.
     async fn next(&mut self, ahead: &mut Option<Ahead>) -> Result<Option<Bytes>> {
         let is_first = self.block_bytes == FIRST_BLOCK_BYTES;
         let block;
@@ -275,7 +277,7 @@ impl FileBlocks {
         Ok(Some(block))
     }
 
-    /// Returns the name for people.
+    /// Returns the file's name for messages.
     fn name(&self) -> String {
         self.root.display(&self.meta.location)
     }

@@ -101,7 +101,7 @@ impl FilesystemSource {
         TableRoot::resolve(&self.options.path, &self.storage)
     }
 
-    /// Opens the file of a split at its position, or returns `None` where that is its end or none of
+    /// Opens the file of a split at its position, or returns `None` if that is its end or none of
     /// its rows is wanted.
     async fn open_file(&self, split: &Split, position: &Position) -> Result<Option<OpenFile>> {
         if position.ended {
@@ -173,7 +173,8 @@ impl Source for FilesystemSource {
 
     async fn splits(&self, _parallelism: usize) -> Result<Vec<Split>> {
         if self.options.monitor.is_some() {
-            // A log may go on in a file of another identity, which would be in another worker's share.
+            // A log may continue in a file with another identity, which could be in another
+            // worker's shard.
             let rotates = self.options.follow && !self.root()?.is_remote();
             let is_one = self.has_watermark || rotates;
             return Ok(if self.options.follow {

@@ -36,7 +36,7 @@ pub(crate) struct Position {
 /// Identifies a followed file, regardless of its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LogId {
-    /// See [`TableRoot::identity_of`](crate::connector::filesystem::table_root::TableRoot::identity_of).
+    /// See `TableRoot::identity_of`.
     pub(crate) identity: String,
     /// The bytes before the position.
     pub(crate) tail: Option<Tail>,
@@ -119,7 +119,7 @@ impl Position {
         self.log.as_ref()?.tail
     }
 
-    /// Tells whether the position is in this file, whatever its name is now.
+    /// Returns whether the position is in this file, whatever its name is now.
     pub(crate) fn is_in(&self, file: &ObjectMeta) -> bool {
         self.file.as_ref().is_some_and(|it| it.etag.is_some() && *it == Version::of(file))
     }
@@ -170,7 +170,7 @@ impl Version {
         }
     }
 
-    /// Tells whether two files of one size are one: by the store's own word where it has one.
+    /// Returns whether two files of one size are one: by the store's own word where it has one.
     fn is(&self, other: &Self) -> bool {
         match (&self.etag, &other.etag) {
             (Some(etag), Some(other)) => etag == other,

@@ -118,7 +118,7 @@ fn with_known(
     Ok(replaced?.data)
 }
 
-/// Tells whether a condition without columns is met.
+/// Evaluates a predicate that has no columns.
 fn is_met(filter: &Arc<dyn PhysicalExpr>) -> datafusion::error::Result<bool> {
     let one_row = RecordBatchOptions::new().with_row_count(Some(1));
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one_row)?;

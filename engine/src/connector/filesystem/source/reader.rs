@@ -79,8 +79,8 @@ pub(crate) struct FileContext {
 }
 
 impl FileContext {
-    /// Fails for a record that has passed a limit, without waiting for its end. If malformed rows are
-    /// skipped, it is counted when it ends.
+    /// Fails for a record that has passed a limit, without waiting for its end. If malformed rows
+    /// are skipped, it is counted when it ends.
     pub(crate) fn check_unfinished(&self, oversized: Option<Malformed>) -> Result<()> {
         self.sort_out(oversized.filter(|_| self.on_error == OnError::Fail).as_slice())
     }
@@ -140,7 +140,7 @@ impl OpenFile {
         Ok(Some(Self::new(name, projection, Opened::Parquet(Arc::new(file)), wanted)))
     }
 
-    /// Opens a text from a position on, of which `folders` give some columns.
+    /// Opens a text file at a position. `folders` are its partition values.
     pub(crate) async fn open_text(
         file: &TextFile<'_>,
         folders: Vec<(String, ScalarValue)>,

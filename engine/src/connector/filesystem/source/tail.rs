@@ -16,7 +16,7 @@ impl Tail {
     /// How many bytes are compared.
     pub(crate) const BYTES_MAX: usize = 64;
 
-    /// Takes the end of a text.
+    /// Fingerprints the end of these blocks.
     pub(crate) fn of<'a>(
         text: impl IntoIterator<Item = &'a Bytes, IntoIter: DoubleEndedIterator>,
     ) -> Self {
@@ -26,7 +26,7 @@ impl Tail {
         Self { bytes: bytes.len(), hash: hash_bytes(&bytes) }
     }
 
-    /// Tells whether a text begins with these bytes.
+    /// Returns whether `text` begins with the fingerprinted bytes.
     pub(crate) fn begins(self, text: &[u8]) -> bool {
         text.get(..self.bytes).is_some_and(|tail| hash_bytes(tail) == self.hash)
     }

@@ -17,12 +17,12 @@ pub(crate) struct TextContent {
     rest: Option<Box<Blocks>>,
     /// Where the next byte is in the text.
     byte: u64,
-    /// How many lines end before the place where it begins.
+    /// The number of lines before the initial position.
     lines: u64,
 }
 
 impl TextContent {
-    /// Begins at `byte` with `blocks`, after `lines` lines, and goes on with `rest`.
+    /// Starts at offset `byte`, after `lines` lines, with `blocks` followed by `rest`.
     pub(crate) fn new(
         blocks: VecDeque<Bytes>,
         rest: Option<Box<Blocks>>,
@@ -37,7 +37,7 @@ impl TextContent {
         self.byte
     }
 
-    /// Returns how many lines end before the place where it begins.
+    /// Returns the number of lines before the initial position.
     pub(crate) fn lines(&self) -> u64 {
         self.lines
     }

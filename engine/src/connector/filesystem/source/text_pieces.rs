@@ -28,11 +28,11 @@ pub(crate) struct TextPieces {
     growth: Growth,
     size: PieceSize,
     ends: RecordEnds,
-    /// What has been read and not cut off.
+    /// The blocks that have been read and are not yet in a piece.
     blocks: VecDeque<Bytes>,
     bytes: usize,
-    /// The bytes and lines before these blocks that were dropped, because a record of a log is too long to
-    /// keep in memory.
+    /// The bytes and lines before these blocks that were dropped, because a record of a log is too
+    /// long to keep in memory.
     dropped: (u64, u64),
     /// Where the last record ends in it, or the text.
     end: Option<usize>,
@@ -40,7 +40,7 @@ pub(crate) struct TextPieces {
     /// Where it begins.
     byte: u64,
     lines: u64,
-    /// What comes before that, as far as it was read.
+    /// The fingerprint of the bytes before the next piece.
     tail: Option<Tail>,
 }
 
@@ -68,7 +68,7 @@ impl TextPieces {
         }
     }
 
-    /// Tells whether there is another piece.
+    /// Returns whether there is another piece.
     pub(crate) fn has_more(&self) -> bool {
         !self.ended
     }
@@ -78,7 +78,7 @@ impl TextPieces {
         (self.byte, self.lines)
     }
 
-    /// Returns what comes before that, `None` where nothing has been cut off.
+    /// Returns what comes before that, `None` if nothing has been cut off.
     pub(crate) fn tail(&self) -> Option<Tail> {
         self.tail
     }

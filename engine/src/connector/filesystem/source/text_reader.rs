@@ -46,14 +46,14 @@ pub(crate) struct CsvLayout {
     begin: Begin,
 }
 
-/// What has been looked at of a text, and the rest.
+/// The beginning of a file that has already been read, and the rest.
 type Begin = (Bytes, Blocks);
 
 /// How the records of a text file are decoded, from any position.
 pub(crate) struct TextLayout {
     format: TextFormat,
     schema: SchemaRef,
-    /// What the line of this number may be, should it not fit.
+    /// A line number, and the hint to add if that line is malformed.
     hint: Option<(u64, String)>,
 }
 
@@ -72,7 +72,7 @@ impl TextLayout {
         })
     }
 
-    /// Returns the record that begins on `line` as malformed if so many bytes pass the limit.
+    /// Returns the record that begins on `line` as malformed if `bytes` exceeds the limit.
     pub(crate) fn oversized(&self, line: u64, bytes: u64) -> Option<Malformed> {
         let (limit, excess) = match self.format {
             TextFormat::Csv { .. } => (RECORD_BYTES_MAX, ExceededLimit::CsvBytes),
@@ -91,7 +91,7 @@ impl TextLayout {
 }
 
 impl TextFile<'_> {
-    /// Returns the name for people.
+    /// Returns the file's name for messages.
     pub(crate) fn name(&self) -> String {
         match &self.origin {
             TextOrigin::File(root, meta) => root.display(&meta.location),
@@ -115,8 +115,8 @@ impl TextFile<'_> {
         }
     }
 
-    /// Reads from the beginning on until `find` finds what it looks for in it. It is told when
-    /// there is no more, or more than a record may have.
+    /// Reads until `find` returns a value. Its second argument is true at the end of the input, or
+    /// once the content exceeds the record size limit.
     async fn look<T>(
         &self,
         range: Range<u64>,
@@ -212,8 +212,8 @@ impl TextFile<'_> {
         Ok((layout, self.content(begin, mark as u64, 0, position)?))
     }
 
-    /// Goes on at a position, which in a file that has not been read yet is after `byte` bytes and
-    /// `lines` lines of what was looked at.
+    /// Returns the content from `position` on. An unread file starts after the first `byte` bytes
+    /// and `lines` lines of the beginning that was already read.
     fn content(
         &self,
         (looked_at, rest): Begin,
@@ -269,7 +269,7 @@ impl TextRows {
         }
         let begin = self.decoder.line();
         while !self.decoder.is_full() {
-            // What has come of a live input is not kept waiting for more.
+            // Rows from a pipe are emitted without waiting for more input.
             let has_rows = self.content.is_live() && self.decoder.line() > begin;
             let next = if has_rows && !self.decoder.is_inside_record() {
                 let Some(next) = self.content.peek_at_once() else { break };

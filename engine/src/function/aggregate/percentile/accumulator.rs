@@ -30,7 +30,8 @@ trait Number: ArrowPrimitiveType + Debug + Send + Sync {
     /// An integer that is ordered as the numbers are.
     type Key: Ord + Copy + Debug + Send + Sync;
 
-    /// Returns the key of a number. With `distinct`, numbers that GROUP BY treats as equal share one.
+    /// Returns the key of a number. With `distinct`, numbers that GROUP BY treats as equal share
+    /// one.
     fn key(number: Self::Native, distinct: bool) -> Self::Key;
 
     fn number(key: Self::Key) -> Self::Native;
@@ -39,7 +40,8 @@ trait Number: ArrowPrimitiveType + Debug + Send + Sync {
     fn between(below: Self::Native, above: Self::Native, part: f64) -> Self::Native;
 }
 
-/// Converts between the bits of a float and an integer in IEEE 754's total order, in both directions.
+/// Converts between the bits of a float and an integer in IEEE 754's total order, in both
+/// directions.
 fn in_total_order(bits: i64) -> i64 {
     if bits < 0 { bits ^ i64::MAX } else { bits }
 }

@@ -54,7 +54,7 @@ impl Total for Decimal256Type {
 /// Converts running totals to the result type of a SUM.
 #[derive(Debug, Clone)]
 pub(crate) struct SumResult {
-    /// What the sum is called in messages.
+    /// The name of the call in messages.
     name: String,
     data_type: DataType,
     wraps: bool,
@@ -106,7 +106,7 @@ impl SumResult {
         for (row, sum) in sums.values().iter().enumerate() {
             results.push(match W::narrow(*sum).and_then(&convert) {
                 Some(result) => result,
-                // What lies under a null is no sum.
+                // The value under a NULL is arbitrary.
                 None if sums.is_null(row) => R::Native::default(),
                 None => return Err(self.overflow::<W>(*sum)),
             });

@@ -173,7 +173,8 @@ fn step(
     }
 }
 
-/// Computes one operation of floating point numbers, as IEEE 754 has it, or moves a time by the calendar.
+/// Computes one operation of floating point numbers, as IEEE 754 has it, or moves a time by the
+/// calendar.
 fn as_arrow(
     arithmetic: Arithmetic,
     left: &ColumnarValue,

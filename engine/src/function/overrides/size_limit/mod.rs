@@ -42,7 +42,7 @@ pub(crate) fn wrap_scalar(udf: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
     udf
 }
 
-/// Tells whether a function can return values that are much larger than its arguments.
+/// Returns whether a function can return values that are much larger than its arguments.
 #[must_use]
 pub fn has_size_limit(name: &str) -> bool {
     [WITH_LENGTH, SERIES, ESTIMATED].iter().any(|functions| functions.contains(&name))
@@ -215,7 +215,8 @@ fn each(numbers: &ColumnarValue, change: impl Fn(i64) -> i64) -> Result<Columnar
     })
 }
 
-/// Returns the most bytes that a text has which is cut or padded to a number of characters.
+/// Returns an upper bound of the bytes of a string that is truncated or padded to `length`
+/// characters.
 fn padded_bytes(text: &str, fill: &str, length: i64) -> i64 {
     const WIDEST: i64 = 4;
     let kept = (text.len() as i64).min(length.saturating_mul(WIDEST));

@@ -216,7 +216,7 @@ fn counts(
     (0..array.len()).map(count_of_row).collect()
 }
 
-/// Tells whether a number of units since 1970 is a time that has a date.
+/// Returns whether a number of units since 1970 is a time that has a date.
 fn is_time(count: i64, unit: TimeUnit) -> bool {
     match unit {
         TimeUnit::Second => DateTime::from_timestamp(count, 0).is_some(),

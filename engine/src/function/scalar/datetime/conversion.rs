@@ -164,7 +164,7 @@ pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let seconds = |micros: i64| micros.div_euclid(MICROS_PER_SECOND);
     if args.args.len() == 1 {
         let array = args.args[0].to_array(args.number_rows)?;
-        // A text that is no time is null.
+        // A string that is not a timestamp gives NULL.
         let array = match array.data_type() {
             DataType::Utf8View => cast(&array, &MICROS)?,
             _ => floor_cast(&array, &MICROS)?,
@@ -177,7 +177,7 @@ pub(crate) fn epoch_seconds(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     Ok(Arc::new(out.finish()))
 }
 
-/// TIMESTAMPDIFF(unit, from, to): whole units between two moments, towards zero.
+/// TIMESTAMPDIFF(unit, from, to): the number of complete units between two timestamps.
 fn timestampdiff(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
     let Strings::Scalar(Some(unit)) = Strings::new(args, 0)? else {
         return exec_err!("TIMESTAMPDIFF takes a unit such as SECOND");
@@ -208,7 +208,7 @@ fn difference(unit: &str) -> Result<fn(i64, i64) -> i64> {
     })
 }
 
-/// Returns the whole months between two moments, towards zero.
+/// Returns the number of complete months between two timestamps.
 fn months_between(from: i64, to: i64) -> i64 {
     if to < from {
         return -months_between(to, from);

@@ -16,7 +16,7 @@ use super::conversion::{MICROS, MILLIS, NANOS, TEXT, epoch_seconds};
 use crate::function::udf::coerce_strictly;
 use crate::time::{ClockRef, DAY_MS, TimestampMs};
 
-/// What part of the current time a function returns.
+/// The part of the current time that a function returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Part {
     /// TIMESTAMP(3)
@@ -25,7 +25,7 @@ enum Part {
     Date,
     /// TIME
     Time,
-    /// Seconds since 1970; with arguments, of a text.
+    /// Seconds since 1970, of the arguments if there are any.
     Seconds,
 }
 

@@ -31,7 +31,8 @@ enum Item {
 }
 
 thread_local! {
-    static COMPILED: RefCell<PatternCache<JavaPattern>> = const { RefCell::new(PatternCache::new()) };
+    static COMPILED: RefCell<PatternCache<JavaPattern>> =
+        const { RefCell::new(PatternCache::new()) };
 }
 
 impl JavaPattern {
@@ -169,7 +170,7 @@ fn fraction(micros: i64, count: usize, out: &mut String) {
     (6..count).for_each(|_| out.push('0'));
 }
 
-/// The parts of a moment as a text gives them.
+/// The fields that have been parsed from a string.
 #[derive(Default)]
 struct ParsedFields {
     year: Option<i64>,
@@ -186,7 +187,7 @@ struct ParsedFields {
 }
 
 impl ParsedFields {
-    /// Reads a field off the front of a text and returns the rest.
+    /// Parses a field at the start of `text` and returns the rest.
     fn parse<'t>(
         &mut self,
         letter: char,

@@ -82,7 +82,7 @@ const NAME_WIDTH: usize = 9;
 const JULIAN_1970: i64 = 2_440_588;
 
 impl Part {
-    /// Tells whether it is a word, which may be written as `Word`.
+    /// Returns whether it is a word, which may be written as `Word`.
     pub(crate) fn is_name(self) -> bool {
         matches!(self, Self::DayName | Self::DayShort | Self::MonthName | Self::MonthShort)
     }
@@ -155,7 +155,7 @@ impl Part {
     }
 }
 
-/// Returns the year as it is written: there is none before 1 but 1 BC.
+/// Returns the year within its era. The year before 1 AD is 1 BC.
 fn written_year(year: i64) -> i64 {
     if year > 0 { year } else { 1 - year }
 }
@@ -174,7 +174,8 @@ impl Field {
             // Writing to a String does not fail.
             let _ = write!(out, "{},{:03}", year / 1000, year % 1000);
         } else if let Some((value, digits)) = self.part.number(time) {
-            // A sign takes no digit's place, and those of a second are not left out.
+            // The sign does not count toward the width, and fractions of a second are always
+            // padded.
             let digits = digits + usize::from(value < 0);
             let is_filled = self.fill || matches!(self.part, Part::Fraction(_));
             number(value, if is_filled { digits } else { 1 }, out);

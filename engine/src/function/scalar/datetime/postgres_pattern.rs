@@ -84,7 +84,8 @@ const KEYWORDS: &[(&str, Part)] = &[
 ];
 
 thread_local! {
-    static COMPILED: RefCell<PatternCache<PostgresPattern>> = const { RefCell::new(PatternCache::new()) };
+    static COMPILED: RefCell<PatternCache<PostgresPattern>> =
+        const { RefCell::new(PatternCache::new()) };
 }
 
 impl PostgresPattern {

@@ -173,7 +173,7 @@ impl Committer<'_> {
         Ok(Commit::new(None, Change::Append, files.collect()))
     }
 
-    /// Moves staged files to their places, and makes the commit that names them there.
+    /// Moves staged files to their final names, and builds the commit that adds them.
     async fn put_in_place(
         &self,
         author: Author,
@@ -232,7 +232,7 @@ impl Committer<'_> {
             .map_err(|error| Error::storage(format!("write '{}'", self.root.display(path)), error))
     }
 
-    /// Moves a staged file to its place, unless an earlier attempt has done so.
+    /// Moves a staged file to its final name, unless an earlier attempt has done so.
     async fn move_staged(&self, staged: &Staged) -> Result<()> {
         let from = join(&self.root.path, &staged.name)?;
         let to = join(&self.root.path, &staged.file.name)?;
@@ -287,8 +287,8 @@ fn mark_in(folder: &str, partitions: &PartitionCommit) -> String {
 /// A generation, and the number of the attempt within it.
 type AttemptNumber = (Generation, u64);
 
-/// Returns the attempt of a staging folder if it is one of the job's: the job's name, then generation,
-/// attempt and stage. Names of jobs may begin with those of others.
+/// Returns the attempt of a staging folder if it is one of the job's: the job's name, then
+/// generation, attempt and stage. Names of jobs may begin with those of others.
 fn attempt_of_folder(folder: &str, job: &str) -> Option<AttemptNumber> {
     let numbers = folder.strip_prefix(job)?.strip_prefix('-')?;
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());

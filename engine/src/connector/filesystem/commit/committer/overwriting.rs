@@ -149,9 +149,9 @@ impl Committer<'_> {
         self.delete(names).await
     }
 
-    /// Tells whether it is certain, without a look at old commits, that neither this generation nor a later one has
-    /// replaced the table. This one would have moved its staged files; a later one would have left a list, which goes
-    /// only after those files.
+    /// Returns whether it is certain, without a look at old commits, that neither this generation
+    /// nor a later one has replaced the table. This one would have moved its staged files; a later
+    /// one would have left a list, which goes only after those files.
     async fn is_unpublished(&self, id: &CommitId, staged: &[Staged]) -> Result<bool> {
         let Some(first) = staged.first() else { return Ok(false) };
         let records = self.records(&id.job).await?;
@@ -243,7 +243,8 @@ impl Committer<'_> {
 /// Returns the generation that made a record, and the checkpoint unless the record is a base.
 fn maker_of_record(name: &str) -> Option<(Generation, Option<Epoch>)> {
     let name = name.rsplit('/').next()?;
-    // Before release 0.1.0 the name was the checkpoint alone. Migrated jobs descend from generation 0.
+    // Before release 0.1.0 the name was the checkpoint alone. Migrated jobs descend from generation
+    // 0.
     let (generation, epoch) = name.split_once('-').unwrap_or(("0", name));
     Some((Generation(generation.parse().ok()?), epoch.parse().ok().map(Epoch)))
 }

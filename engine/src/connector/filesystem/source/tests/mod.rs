@@ -189,7 +189,8 @@ async fn paths_are_urls() {
     );
     assert_eq!(
         error("file:///a b/{x,y}.csv").await,
-        "'file:///a b/{x,y}.csv' is neither a file nor a directory with files; '{' and '}' match literally and do not list alternatives"
+        "'file:///a b/{x,y}.csv' is neither a file nor a directory with files; '{' and '}' match \
+         literally and do not list alternatives"
     );
     assert_eq!(
         error("file:///a%20b/x%31").await,

@@ -12,9 +12,9 @@ use crate::connector::{Pieces, Split, SplitReader};
 
 type Piece = (Split, Box<dyn SplitReader>);
 
-/// Cuts the found lines of a log into pieces, and checks after each cut that the file still has the last
-/// of these lines. If it does not, the piece is dropped and the position stays, so that the next look
-/// finds the lines in the log's copy.
+/// Cuts the found lines of a log into pieces, and checks after each cut that the file still has the
+/// last of these lines. If it does not, the piece is dropped and the position stays, so that the
+/// next look finds the lines in the log's copy.
 pub(crate) struct GuardedPieces {
     root: TableRoot,
     path: Path,

@@ -1,7 +1,8 @@
 //! The NUL bytes at the beginning of a truncated log.
 //!
-//! A program that has not opened its log for appending, as in `app > app.log`, keeps its offset when the
-//! log is truncated. Its next write leaves a hole up to that offset, which reads as NUL bytes.
+//! A program that has not opened its log for appending, as in `app > app.log`, keeps its offset
+//! when the log is truncated. Its next write leaves a hole up to that offset, which reads as NUL
+//! bytes.
 
 use object_store::ObjectMeta;
 
@@ -14,8 +15,8 @@ const FIRST_BYTES: u64 = 64;
 const BLOCK_BYTES: u64 = 1 << 20;
 
 impl LogFollower {
-    /// Returns the offset of the first byte that is not NUL, or the file's size. Returns `None` if the
-    /// file has gone or changed since it was listed.
+    /// Returns the offset of the first byte that is not NUL, or the file's size. Returns `None` if
+    /// the file has gone or changed since it was listed.
     pub(super) async fn text_start(&self, file: &ObjectMeta) -> Result<Option<u64>> {
         let (mut start, mut bytes) = (0, FIRST_BYTES);
         while start < file.size {

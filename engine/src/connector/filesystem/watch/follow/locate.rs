@@ -53,8 +53,8 @@ impl LogFollower {
         Ok(is_the_log.then_some(file))
     }
 
-    /// Returns the files to read: `listed`, which are the table's own, and the rotated logs. Forgets the
-    /// logs that are gone.
+    /// Returns the files to read: `listed`, which are the table's own, and the rotated logs.
+    /// Forgets the logs that are gone.
     pub(super) async fn locate(
         &self,
         listed: &[ObjectMeta],

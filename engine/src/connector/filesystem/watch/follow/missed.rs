@@ -1,7 +1,7 @@
 //! Rotated files that were never seen under the followed name.
 //!
-//! A log that is rotated twice between two looks leaves such a file. So does an empty log that gets a
-//! line and is copied and truncated before the next look.
+//! A log that is rotated twice between two looks leaves such a file. So does an empty log that gets
+//! a line and is copied and truncated before the next look.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ use super::names::{directory_of, is_rotation, sequence_of};
 use super::{Log, LogFollower, LogId, Position, Probe, version_of};
 use crate::Result;
 
-/// The sequences that may have been rotated, each with the time in microseconds up to which its files
-/// are accounted for.
+/// The sequences that may have been rotated, each with the time in microseconds up to which its
+/// files are accounted for.
 #[derive(Debug, Default)]
 pub(super) struct Rotations(BTreeMap<String, i64>);
 
@@ -29,8 +29,9 @@ impl Rotations {
 }
 
 impl LogFollower {
-    /// Follows the rotated files of these sequences that are newer than what was read, and adds them to
-    /// `located`. Updates the names of the files there that have been rotated since they were listed.
+    /// Follows the rotated files of these sequences that are newer than what was read, and adds
+    /// them to `located`. Updates the names of the files there that have been rotated since they
+    /// were listed.
     pub(super) async fn adopt_missed(
         &self,
         rotations: &Rotations,
@@ -71,15 +72,15 @@ impl LogFollower {
         Ok(())
     }
 
-    /// Tells whether a file is unknown, or a known copy that the next copy has overwritten.
+    /// Returns whether a file is unknown, or a known copy that the next copy has overwritten.
     async fn has_unread_content(&self, file: &ObjectMeta) -> Result<bool> {
         let Some(log) = self.log_of(file) else { return Ok(file.size > 0) };
         let has_changed = !log.is_being_cut && log.version != Some(version_of(file));
         Ok(has_changed && !self.is_intact(file, &log).await?)
     }
 
-    /// Tells whether a followed file begins with the content of `file`, as a log does that has been
-    /// copied and not yet truncated.
+    /// Returns whether a followed file begins with the content of `file`, as a log does that has
+    /// been copied and not yet truncated.
     async fn is_duplicate(&self, file: &ObjectMeta, sequence: &[ObjectMeta]) -> Result<bool> {
         let Some(end) = self.end_of(file).await? else { return Ok(true) };
         let log = LogId { identity: String::new(), tail: Some(end), start: 0, end: None };

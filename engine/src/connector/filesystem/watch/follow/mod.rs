@@ -37,7 +37,7 @@ use crate::hash::hash_bytes;
 use crate::time::{Instant, TimestampMs};
 use crate::{Error, Result};
 
-/// How much of what was appended is looked at for the end of a line.
+/// How much appended data is searched for a line break.
 const LOOK_BYTES: u64 = 64 << 10;
 /// How long a rotated log must be unchanged before its unterminated last line is read. The writer
 /// may not have reopened its log yet.
@@ -80,13 +80,13 @@ struct Log {
     knows_start: bool,
     /// Whether that is less than what has been found of it.
     is_being_cut: bool,
-    /// What it was when it was last looked at.
+    /// The file's version at the last poll.
     version: Option<u32>,
     /// Since when it is that, under a name that is not followed.
     rotated: Option<Instant>,
 }
 
-/// What looking into a file shows.
+/// The result of probing a file.
 enum Probe {
     /// No line has been completed.
     NoLine,
@@ -162,7 +162,8 @@ impl LogFollower {
         Log::at(file.location.to_string(), Position { log, rank, ..Position::default() })
     }
 
-    /// Returns the position of the lines that were appended to a file, and follows the file from now on.
+    /// Returns the position of the lines that were appended to a file, and follows the file from
+    /// now on.
     async fn appended(
         &self,
         file: &ObjectMeta,
@@ -184,7 +185,7 @@ impl LogFollower {
             log.position.log.iter_mut().for_each(|log| log.start = start);
             log.knows_start = true;
         }
-        // Before the lines are looked at, so that a truncation after that changes it.
+        // Read before the lines are probed, so that a later truncation changes it.
         let end = if self.root.is_remote() { None } else { self.end_of(file).await? };
         if end.is_none() && !self.root.is_remote() {
             return Ok(None);
@@ -302,7 +303,8 @@ impl LogFollower {
         ))
     }
 
-    /// Returns the line without an end that is left of a rotated log, once that has been left alone.
+    /// Returns the line without an end that is left of a rotated log, once that has been left
+    /// alone.
     fn last_line(&self, file: &ObjectMeta) -> Option<Position> {
         let (now, mut state) = (self.poller.now(), self.lock());
         let log = state.logs.get_mut(&self.root.identity_of(file))?;
@@ -351,7 +353,8 @@ impl Watch for LogFollower {
         // A cut may end during this look, after the search for the log's copy has passed it over.
         let being_cut = self.being_cut();
         let mut files: Vec<_> = self.locate(&listed, now).await?.into_values().collect();
-        // The end of a rotated file comes before the beginning of the next, though their times may be equal.
+        // The end of a rotated file comes before the beginning of the next, though their times may
+        // be equal.
         files.sort_by_cached_key(|(file, _)| {
             let path = file.location.to_string();
             let is_current = self.sequence_of_file(file) == path;
@@ -361,7 +364,8 @@ impl Watch for LogFollower {
             (Vec::new(), self.ranks(), BTreeSet::<String>::new());
         for (file, is_listed) in files {
             if being_cut.contains(&self.root.identity_of(&file)) {
-                // The last lines of a rotated log are found by a later look, and newer files wait for them.
+                // The last lines of a rotated log are found by a later look, and newer files wait
+                // for them.
                 let rotated = self.log_of(&file).filter(|log| !log.is_at(&file));
                 waiting.extend(rotated.map(|log| log.sequence));
                 continue;

@@ -19,16 +19,16 @@ pub(super) fn generation(path: &str) -> Option<u8> {
     path[sequence_of(path).len()..].strip_prefix('.')?.parse().ok()
 }
 
-/// Tells whether a path has a suffix that rotation tools give: a small number or a date. A port or a
-/// process id marks the log of another program.
+/// Returns whether a path has a suffix that rotation tools give: a small number or a date. A port
+/// or a process id marks the log of another program.
 pub(super) fn is_rotation(path: &str) -> bool {
     const DATE_DIGITS: usize = 8;
     let suffix = path[sequence_of(path).len()..].bytes();
     generation(path).is_some() || suffix.filter(u8::is_ascii_digit).count() >= DATE_DIGITS
 }
 
-/// Tells whether a log may have been renamed from one path to another. The inode alone does not say
-/// so: the next new file gets the inode of a removed one.
+/// Returns whether a log may have been renamed from one path to another. The inode alone does not
+/// say so: the next new file gets the inode of a removed one.
 pub(super) fn may_be_renamed(from: &str, to: &str) -> bool {
     let (from, to) = (file_name(from), file_name(to));
     let stem = from.split('.').next().unwrap_or(from);

@@ -44,7 +44,8 @@ pub(crate) struct KnownFiles {
     shards: Vec<Shard>,
     /// Whether the job began with version 1.
     shards_by_name: bool,
-    /// By the hash of the name. Two of 100,000 names have the same hash once in four billion tables.
+    /// By the hash of the name. Two of 100,000 names have the same hash once in four billion
+    /// tables.
     files: BTreeMap<u64, VersionHash>,
 }
 
@@ -52,7 +53,7 @@ pub(crate) struct KnownFiles {
 pub(crate) struct Vanished(HashSet<VersionHash>);
 
 impl Vanished {
-    /// Tells whether a file with a new name is one of them.
+    /// Returns whether a file with a new name is one of them.
     pub(crate) fn contains(&self, version: u64) -> bool {
         self.0.contains(&VersionHash::Whole(version))
             || self.0.contains(&VersionHash::Half(version as u32))
@@ -104,12 +105,13 @@ impl KnownFiles {
         if self.shards_by_name { name } else { version.into() }
     }
 
-    /// Tells whether this worker is the one to take a file.
+    /// Returns whether this worker is the one to take a file.
     pub(crate) fn is_own(&self, name: u64, version: u64) -> bool {
         self.shards.iter().any(|shard| shard.holds(self.shard_key(name, version as u32)))
     }
 
-    /// Tells whether the file that was taken under a name has this version. Returns `None` if there is none.
+    /// Returns whether the file that was taken under a name has this version. Returns `None` if
+    /// there is none.
     pub(crate) fn is_unchanged(&mut self, name: u64, version: u64) -> Option<bool> {
         let known = self.files.get_mut(&name)?;
         if *known == VersionHash::Half(version as u32) {

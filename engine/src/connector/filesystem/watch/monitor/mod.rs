@@ -51,7 +51,7 @@ impl Shard {
     /// The number of shards if the rows need not be read in time order.
     const MANY: u64 = 16;
 
-    /// Tells whether a file is of it.
+    /// Returns whether a file is of it.
     pub(crate) fn holds(self, hash: u64) -> bool {
         hash % self.of == self.number
     }
@@ -222,7 +222,8 @@ impl DirectoryMonitor {
         }
         // A directory without any may be a mount that is away.
         if !seen.is_empty() && state.has_looked {
-            // A file stays known for one more look: a listing may miss both names of a renamed file.
+            // A file stays known for one more look: a listing may miss both names of a renamed
+            // file.
             state.known.retain(|name| seen.contains_key(&name) || state.seen.contains_key(&name));
         }
         state.seen = seen;
@@ -230,7 +231,7 @@ impl DirectoryMonitor {
         Ok(found)
     }
 
-    /// Tells whether a file has been left alone for long enough to be read.
+    /// Returns whether a file has been left alone for long enough to be read.
     fn is_complete(&self, file: &ObjectMeta, is_unchanged: bool, now: Option<TimestampMs>) -> bool {
         let left_alone_ms = now.map(|now| now - file.last_modified.timestamp_millis());
         let is_older = |ms: i64| left_alone_ms.is_some_and(|time| time >= ms);
