@@ -7,7 +7,9 @@ pub(crate) mod pushdown;
 pub(crate) mod reader;
 pub(crate) mod tail;
 #[cfg(test)]
-pub(crate) mod tests;
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
 mod text_content;
 mod text_pieces;
 mod text_reader;

@@ -1,6 +1,6 @@
 //! Tests of header detection, of files that change while they are read, and of wide rows.
 
-use super::{CSV, Files, JSON, PARQUET, read_split, write};
+use crate::connector::filesystem::source::testing::{CSV, Files, JSON, PARQUET, read_split, write};
 use crate::connector::{Read, Source};
 use crate::format::testing::{rows_as_text, schema};
 use crate::format::{Compression, CsvStyle, Encoder, Format};

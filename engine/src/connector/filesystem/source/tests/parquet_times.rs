@@ -10,7 +10,7 @@ use parquet::data_type::{Int96, Int96Type};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
-use super::{Files, PARQUET};
+use crate::connector::filesystem::source::testing::{Files, PARQUET};
 
 const JULIAN_DAY_OF_1970: u32 = 2_440_588;
 

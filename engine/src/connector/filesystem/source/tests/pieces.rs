@@ -9,9 +9,11 @@ use parquet::file::properties::WriterProperties;
 use proptest::prelude::*;
 
 use super::layout::wide_file;
-use super::{CSV, Files, JSON, PARQUET, lines, read, read_split};
 use crate::Result;
 use crate::connector::filesystem::FilesystemSource;
+use crate::connector::filesystem::source::testing::{
+    CSV, Files, JSON, PARQUET, lines, read, read_split,
+};
 use crate::connector::{Divisible, PieceSize, Read, Source, Split};
 use crate::format::Format;
 use crate::format::testing::rows_as_text;

@@ -17,8 +17,8 @@ use parquet::file::properties::WriterProperties;
 use proptest::prelude::*;
 
 use super::parquet_times::long_times;
-use super::{CSV, Files, PARQUET, read, spec};
 use crate::connector::filesystem::FilesystemSource;
+use crate::connector::filesystem::source::testing::{CSV, Files, PARQUET, read, spec};
 use crate::connector::{ConnectorContext, Read, Source, Split, TableOptions};
 use crate::format::testing::{rows_as_text, schema};
 use crate::graph::SourceSpec;

@@ -6,8 +6,8 @@ use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 
 use super::pieces::numbers;
-use super::{lines, spec};
 use crate::connector::filesystem::FilesystemSource;
+use crate::connector::filesystem::source::testing::{lines, spec};
 use crate::connector::{ConnectorContext, Read, Source};
 use crate::format::testing::schema;
 use crate::storage::Storage;

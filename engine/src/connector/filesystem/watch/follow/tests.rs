@@ -13,7 +13,7 @@ use crate::Result;
 use crate::connector::filesystem::FilesystemSource;
 use crate::connector::filesystem::options::Options;
 use crate::connector::filesystem::source::position::Position;
-use crate::connector::filesystem::source::tests::Files;
+use crate::connector::filesystem::source::testing::Files;
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::filesystem::watch::monitor::{Poller, unknown};
 use crate::connector::{Divisible, PieceSize, Read, Split, SplitState, Watch};

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use super::{DirectoryMonitor, Poller, unknown, version_of};
-use crate::connector::filesystem::source::tests::{Files, read_split, write};
+use crate::connector::filesystem::source::testing::{Files, read_split, write};
 use crate::connector::filesystem::table_root::TableRoot;
 use crate::connector::{Split, SplitState, Watch};
 use crate::hash::hash_bytes;
