@@ -1,19 +1,14 @@
 //! Connections to other nodes: the one place that dials.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use rainstorm_engine::time::{Clock as _, SystemClock};
-use rainstorm_proto::membership::ListRequest;
-use rainstorm_proto::membership::membership_client::MembershipClient;
-use tokio::runtime::Handle;
 use tonic::transport::{Endpoint, Error};
 use tonic::{Request, Status};
 use uuid::Uuid;
 
 use crate::deadline::{Connection, limited};
 use crate::key::ClusterKey;
-use crate::membership::{MembershipRef, leader_of};
 
 /// How long a node may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,11 +19,6 @@ pub(crate) const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The most bytes in a frame of HTTP/2. With its default of 16 KiB a chunk takes hundreds of system calls.
 pub(crate) const FRAME_BYTES_MAX: u32 = 256 << 10;
-/// Time between two looks who leads, while an answer is waited for.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-
-/// How long a master may take to say who leads, and time between two questions.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What stands before a cluster's id where a request says who sends it.
 const CLUSTER: &str = "cluster/";
@@ -173,141 +163,6 @@ pub(crate) fn connection(address: &str, caller: &Caller) -> Result<Connection, E
 pub(crate) fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.http2_keep_alive_interval(Duration::from_secs(1));
     Ok(limited(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
-}
-
-/// The way to a node, or to the master that leads, whichever that is. Cheap to clone.
-#[derive(Debug, Clone)]
-pub struct Route(Arc<Way>);
-
-#[derive(Debug)]
-enum Way {
-    Fixed(Arc<str>, Connection, Caller),
-    Leader {
-        members: MembershipRef,
-        caller: Caller,
-        /// Drives connections, whoever asks for them.
-        runtime: Handle,
-        /// The master that led when it was asked last.
-        last: Mutex<(Arc<str>, Connection)>,
-    },
-    /// A command is no member, and asks the masters.
-    Asked {
-        masters: Vec<String>,
-        caller: Caller,
-        last: Mutex<(Arc<str>, Connection)>,
-    },
-}
-
-impl Route {
-    /// Makes the way to the node at `HOST:PORT`, which connects when it is first gone. The current tokio
-    /// runtime drives the connection.
-    ///
-    /// # Errors
-    /// Where the address is none.
-    pub(crate) fn to(address: &str, caller: &Caller) -> Result<Self, Error> {
-        Ok(Self::of(address, connection(address, caller)?, caller.clone()))
-    }
-
-    /// Makes the way to a node over a connection that exists.
-    pub(crate) fn of(address: &str, channel: Connection, caller: Caller) -> Self {
-        Self(Arc::new(Way::Fixed(address.into(), channel, caller)))
-    }
-
-    /// Makes the way to whoever leads, and to `first` until that is known.
-    ///
-    /// # Errors
-    /// Where the address is none.
-    pub(crate) fn to_leader(
-        members: MembershipRef,
-        caller: Caller,
-        first: &str,
-    ) -> Result<Self, Error> {
-        let last = Mutex::new((first.into(), connection(first, &caller)?));
-        Ok(Self(Arc::new(Way::Leader { members, caller, runtime: Handle::current(), last })))
-    }
-
-    /// Makes the way to whichever of some masters leads; now it is `first`.
-    ///
-    /// # Errors
-    /// Where the address is none.
-    pub(crate) fn to_one_of(
-        masters: Vec<String>,
-        caller: Caller,
-        first: &str,
-    ) -> Result<Self, Error> {
-        let last = Mutex::new((first.into(), connection(first, &caller)?));
-        Ok(Self(Arc::new(Way::Asked { masters, caller, last })))
-    }
-
-    /// Finds out anew where it leads to, if that takes questions.
-    pub(crate) async fn look(&self) {
-        let Way::Asked { masters, caller, last } = &*self.0 else { return };
-        for master in masters {
-            let Ok(connection) = connection(master, caller) else { continue };
-            let mut client = MembershipClient::new(connection);
-            let listed = tokio::time::timeout(LOOK_TIMEOUT, client.list(ListRequest {})).await;
-            let Ok(Ok(listed)) = listed else { continue };
-            let members = listed.into_inner().members;
-            let Some(leader) = leader_of(&members) else { continue };
-            let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-            if *leader.address != *last.0
-                && let Ok(connection) = self::connection(&leader.address, caller)
-            {
-                *last = (leader.address.as_str().into(), connection);
-            }
-            return;
-        }
-    }
-
-    /// Returns where it leads to now, and a connection.
-    pub(crate) fn get(&self) -> (Arc<str>, Connection) {
-        let (members, caller, runtime, last) = match &*self.0 {
-            Way::Fixed(address, channel, _) => return (Arc::clone(address), channel.clone()),
-            Way::Asked { last, .. } => {
-                return last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            }
-            Way::Leader { members, caller, runtime, last } => (members, caller, runtime, last),
-        };
-        let leader = members.leader();
-        let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(address) = leader.filter(|address| *address != last.0)
-            && let Ok(endpoint) = endpoint(&address, caller)
-        {
-            let _runtime = runtime.enter();
-            *last = (address, limited(endpoint.connect_lazy()));
-        }
-        last.clone()
-    }
-
-    /// Returns once it leads elsewhere than to an address: who leads no more may not even say so.
-    pub(crate) async fn moved(&self, from: &str) {
-        match &*self.0 {
-            Way::Fixed(..) => std::future::pending().await,
-            Way::Asked { .. } => {
-                while *self.get().0 == *from {
-                    SystemClock.sleep(LOOK_TIMEOUT).await;
-                    self.look().await;
-                }
-            }
-            Way::Leader { members, .. } => {
-                while members.leader().is_none_or(|leader| *leader == *from) {
-                    SystemClock.sleep(LOOK_INTERVAL).await;
-                }
-            }
-        }
-    }
-
-    /// Returns who goes it.
-    pub(crate) fn caller(&self) -> &Caller {
-        let (Way::Fixed(.., caller) | Way::Leader { caller, .. } | Way::Asked { caller, .. }) =
-            &*self.0;
-        caller
-    }
-
-    /// Tells whether it may lead elsewhere before long.
-    pub(crate) fn changes(&self) -> bool {
-        !matches!(*self.0, Way::Fixed(..))
-    }
 }
 
 /// What connections fail with where one side has another cluster key than the other, or none.

@@ -11,8 +11,8 @@ use rainstorm_proto::client::client_client::ClientClient;
 use tonic::transport::Channel;
 
 use crate::dial::{self, Caller};
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::key::ClusterKey;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::node::{self, Node, StartError};
 
 /// How an embedded cluster is started.

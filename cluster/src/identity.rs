@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::format::Format;
-use crate::fs::{Disk, DiskRef, RealDisk};
+use crate::fs::disk::{Disk, DiskRef, RealDisk, write_atomically};
+pub use crate::ids::unique_id;
 
 /// Where a master has the cluster's files, in its directory.
 pub(crate) const FILES_DIRECTORY: &str = "sdfs";
@@ -27,13 +28,6 @@ const MASTERS_FILE: &str = "masters";
 const MAGIC: &str = "rainstorm data directory";
 const VERSION: u32 = 1;
 const FORMAT: Format = Format::new("identity", VERSION);
-
-/// Makes an id that no other call returns, on any machine.
-#[must_use]
-#[expect(clippy::disallowed_methods, reason = "the one home of unique ids")]
-pub fn unique_id() -> Uuid {
-    Uuid::new_v4()
-}
 
 /// What can be wrong with a data directory. Nothing was started and nothing was changed.
 #[derive(Debug, thiserror::Error)]
@@ -259,7 +253,7 @@ impl DataDirectory {
         &self.path
     }
 
-    /// Returns where the node's files are, for [`crate::fs::Config`].
+    /// Returns where the node's files are.
     #[must_use]
     pub fn files_path(&self) -> PathBuf {
         self.path.join(FILES_DIRECTORY)
@@ -317,7 +311,7 @@ impl Contacts {
     /// Keeps their addresses in mind. What cannot be written is asked of people when it is missed.
     pub fn write(&self, addresses: &[String]) {
         let text = addresses.join("\n");
-        if let Err(error) = crate::fs::write_atomically(&self.0, MASTERS_FILE, text.as_bytes()) {
+        if let Err(error) = write_atomically(&self.0, MASTERS_FILE, text.as_bytes()) {
             tracing::warn!(error = %error, "the addresses of other masters are not kept");
         }
     }
@@ -385,7 +379,7 @@ fn write_identity(directory: &Path, identity: &Identity) -> io::Result<()> {
         boot: identity.boot,
     };
     let text = serde_json::to_vec_pretty(&file)?;
-    crate::fs::write_atomically(directory, IDENTITY_FILE, &text)
+    write_atomically(directory, IDENTITY_FILE, &text)
 }
 
 #[cfg(test)]

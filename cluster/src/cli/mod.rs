@@ -41,7 +41,8 @@ use self::args::{Arguments, Command};
 use self::error::{CliError, Result};
 use self::interrupt::Interrupt;
 use crate::key::ClusterKey;
-use crate::logs::{Capture, EVENTS, Queue, log_panics};
+use crate::log_target::EVENTS;
+use crate::logs::{Capture, Queue, log_panics};
 
 pub use output::Format;
 

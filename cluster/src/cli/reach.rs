@@ -17,11 +17,11 @@ use super::Context;
 use super::args::{MemoryLimit, Target};
 use super::error::{CliError, Result, breaks_off};
 use crate::deadline::{Connection, limited};
-use crate::dial::{self, Caller, Route};
+use crate::dial::{self, Caller};
 use crate::embedded::{self, Cluster};
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::identity::{DataDirectory, Owner};
-use crate::membership::leader_of;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::route::{Route, leader_of};
 
 /// How often a master that leads is looked for, beside the node that was named.
 const LEADER_TRIES: usize = 20;

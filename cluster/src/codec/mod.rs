@@ -8,12 +8,16 @@ mod expression;
 mod functions;
 mod graph;
 mod operator;
+mod pieces;
 mod query;
+mod rows;
 mod schema;
 mod settings;
 
 pub use functions::functions;
 pub use graph::{decode_graph, encode_graph};
+pub(crate) use pieces::pieces;
+pub(crate) use rows::{check_size, encode_streams};
 
 use rainstorm_engine::Error;
 

@@ -6,13 +6,13 @@ use arrow::array::{Array, ArrayRef, AsArray, Int8Array, RecordBatch, RecordBatch
 use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, Field, Int8Type, Schema, SchemaRef};
 use arrow::ipc::reader::StreamDecoder;
-use arrow::ipc::writer::{StreamEncoder, StreamWriter};
+use arrow::ipc::writer::StreamEncoder;
 use bytes::Bytes;
 use rainstorm_engine::batch::Batch;
 use rainstorm_engine::graph::ChangelogMode;
 use rainstorm_engine::{Error, Result, views};
 
-use super::{MAX_MESSAGE_BYTES, pieces};
+use crate::codec::{check_size, encode_streams, pieces};
 
 /// The name of the column that carries weights.
 const WEIGHT: &str = "__weight";
@@ -172,35 +172,4 @@ pub(crate) fn encode_rows(
 ) -> Result<Vec<Bytes>> {
     let layout = Layout::new(schema, changelog);
     encode_streams(&layout.on_wire(batch)?)
-}
-
-/// Encodes rows as Arrow IPC streams, each with a part of them that is small enough for a message.
-///
-/// # Errors
-/// `Compute` where Arrow has no encoding for one of the types; `Invalid` where a row is too large.
-pub(crate) fn encode_streams(rows: &RecordBatch) -> Result<Vec<Bytes>> {
-    let encode = |rows: &RecordBatch| {
-        let mut writer = StreamWriter::try_new(Vec::new(), &rows.schema())?;
-        writer.write(rows)?;
-        writer.into_inner()
-    };
-    let encode = |rows: &RecordBatch| {
-        let stream =
-            encode(rows).map_err(|error| Error::compute("encode rows for the client", error))?;
-        check_size(stream.len())?;
-        Ok(Bytes::from(stream))
-    };
-    pieces(rows).iter().map(encode).collect()
-}
-
-/// Refuses a row that no message holds.
-fn check_size(bytes: usize) -> Result<()> {
-    // Around the rows there are a few numbers and names.
-    const ENVELOPE_BYTES: usize = 64 << 10;
-    let most = MAX_MESSAGE_BYTES - ENVELOPE_BYTES;
-    if bytes > most {
-        let text = format!("a row of {bytes} bytes: {most} bytes can go to another process");
-        return Err(Error::Invalid(text));
-    }
-    Ok(())
 }

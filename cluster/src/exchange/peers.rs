@@ -5,13 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rainstorm_engine::{Error, Result};
 use rainstorm_proto::worker::worker_client::WorkerClient;
-use tokio::net::TcpListener;
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
 
-use super::MAX_MESSAGE_BYTES;
 use crate::deadline::Connection;
-use crate::dial::{self, Caller, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT};
+use crate::dial::{self, Caller};
+use crate::limits::MAX_MESSAGE_BYTES;
 
 /// A worker to talk to.
 #[derive(Debug, Clone)]
@@ -55,22 +52,4 @@ impl Peers {
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES))
     }
-}
-
-/// Sets a server up for channels between workers: as many on one connection as there are, and a
-/// client that is gone without a word is noticed.
-#[must_use]
-pub fn tuned(server: Server) -> Server {
-    server
-        .max_concurrent_streams(None)
-        .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-}
-
-/// Takes the connections of a listener for a server. Without this a server's small answers, such as
-/// credits and single rows, wait for the acknowledgement of what was sent before them: its own
-/// setting does not hold for connections that are handed to it.
-#[must_use]
-pub fn incoming(listener: TcpListener) -> TcpIncoming {
-    TcpIncoming::from(listener).with_nodelay(Some(true))
 }

@@ -21,6 +21,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request as Call, Response, Status, Streaming};
 
 use super::*;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::listen::incoming;
 
 fn rows(range: std::ops::Range<i64>) -> RecordBatch {
     let names: StringViewArray =

@@ -9,8 +9,8 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStore as _, ObjectStoreExt as _};
 
 use super::disk::Space;
-use super::disk::simulated::{Call, Fault, SimulatedDisk};
 use super::model_tests::{self, content, serve};
+use super::simulated_disk::{Call, Fault, SimulatedDisk};
 use super::{Config, FsError, Sdfs, SdfsStore};
 
 type Files = BTreeMap<String, Bytes>;

@@ -17,7 +17,7 @@ mod append;
 mod chunks;
 mod client;
 mod config;
-mod disk;
+pub(crate) mod disk;
 mod draft;
 mod error;
 mod log;
@@ -27,6 +27,7 @@ mod reading;
 mod records;
 mod sdfs;
 mod server;
+mod space;
 mod threads;
 mod upload;
 
@@ -34,6 +35,8 @@ mod upload;
 mod disk_tests;
 #[cfg(test)]
 mod model_tests;
+#[cfg(test)]
+mod simulated_disk;
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]
@@ -49,14 +52,12 @@ pub use client::remote::RemoteStore;
 pub(crate) use client::routed::RoutedStore;
 pub use client::store::SdfsStore;
 pub use config::{Config, FileInfo, Masters};
-pub(crate) use disk::Space;
 pub use error::{FsError, FsErrorKind};
 pub(crate) use log::backup::Backup;
 pub use log::replica::Lead;
-pub(crate) use log::stored::{StoredLog, timeline_start};
+pub(crate) use log::stored::StoredLog;
 pub(crate) use masters::MastersServer;
 pub use records::history::Change;
 pub use sdfs::Sdfs;
 pub use server::FilesServer;
-
-pub(crate) use disk::{Disk, DiskRef, RealDisk, write_atomically};
+pub(crate) use space::is_full;

@@ -35,7 +35,7 @@ pub(super) async fn serve(fs: Sdfs) -> RemoteStore {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let service = proto::files_server::FilesServer::new(FilesServer::new(fs))
-        .max_decoding_message_size(crate::exchange::MAX_MESSAGE_BYTES);
+        .max_decoding_message_size(crate::limits::MAX_MESSAGE_BYTES);
     let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
     let server = tonic::transport::Server::builder().add_service(service);
     tokio::spawn(server.serve_with_incoming(incoming));
@@ -409,7 +409,7 @@ async fn a_repeated_request_is_applied_once_and_a_write_without_its_commit_never
     let directory = tempfile::tempdir().unwrap();
     let fs = open(&directory).await;
     let remote = serve(fs.clone()).await;
-    let request_id = Bytes::copy_from_slice(crate::identity::unique_id().as_bytes());
+    let request_id = Bytes::copy_from_slice(crate::ids::unique_id().as_bytes());
     let parts = |commit: bool| {
         use proto::put_request::Part;
         let header = proto::PutHeader {

@@ -248,7 +248,11 @@ impl Sdfs {
     /// Refuses what would eat into what is held back of this disk, or of most masters'. The kernel knows that without the disk, in less time
     /// than it takes to wake another thread.
     pub(crate) fn check_space(&self, needed_bytes: u64) -> Result<()> {
-        self.inner.config.disk.check_space(&self.inner.config.directory, needed_bytes)?;
+        super::space::check_disk(
+            &*self.inner.config.disk,
+            &self.inner.config.directory,
+            needed_bytes,
+        )?;
         let voters = || self.lead().borrow().voters.clone();
         self.network().map_or(Ok(()), |network| network.check_space(voters))
     }

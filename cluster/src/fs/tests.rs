@@ -12,10 +12,10 @@ use rainstorm_engine::time::{Clock as _, SimulatedClock};
 use rainstorm_proto::files as proto;
 
 use super::chunks::chunk::CHUNK_BYTES;
-use super::disk::simulated::SimulatedDisk;
 use super::disk_tests::{config, files};
 use super::model_tests::{content, serve};
 use super::records::command::RequestId;
+use super::simulated_disk::SimulatedDisk;
 use super::{APPEND_BYTES, Config, Disk as _, FsError, RemoteStore, Sdfs, SdfsStore};
 
 /// Starts a node that writes no snapshots.

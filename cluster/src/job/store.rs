@@ -21,8 +21,8 @@ use serde::de::DeserializeOwned;
 use super::manifest::{ATTEMPT_FORMAT, CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
 use super::message::{Kept, RestorePoint};
 use super::{json, migration};
-use crate::fs::timeline_start;
-use crate::identity::unique_id;
+use crate::ids::unique_id;
+use crate::timeline::timeline_start;
 
 /// How many checkpoints stay restorable, apart from savepoints.
 const CHECKPOINTS_KEPT: usize = 3;

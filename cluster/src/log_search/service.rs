@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
 use super::wire;
-use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::logs::{Found, Journal, Outcome, Queue, Search};
 
 /// Replies that may wait for whoever reads them.

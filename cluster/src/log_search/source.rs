@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::wire;
 use crate::deadline::limited;
 use crate::dial::{Caller, endpoint};
-use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::logs::{Archived, AtRest, Found, Outcome, Part};
 
 /// How long a node may take to say who it is.

@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::journal::{ANY_AFTER, Config, Journal};
 use super::segment::Segment;
-use crate::fs::write_atomically;
+use crate::fs::disk::write_atomically;
 
 /// The directory in the cluster's files: `/_logs/2001-02-03/worker-1/040506.789012-UUID.log`. No table has files in
 /// one that begins so.

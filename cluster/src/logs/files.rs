@@ -5,19 +5,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
-use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant, SystemTime};
+use std::{io, thread};
 
 use super::background::Background;
 use super::format::LineFormat;
 use super::lines::LineBuffer;
 use super::queue::Queue;
-use crate::fs::write_atomically;
+use crate::fs::disk::write_atomically;
 
 /// Time between two looks for new lines.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::block::{Block, Builder};
 use super::search::Part;
 use super::segment::{self, Segment};
-use crate::fs::write_atomically;
+use crate::fs::disk::write_atomically;
 
 /// Text of a block that is compressed: more are smaller together, fewer leave out more.
 pub(super) const BLOCK_BYTES: usize = 1 << 20;

@@ -47,7 +47,3 @@ pub(crate) use writer::Writer;
 
 /// The directory of a node's log in that of its data.
 pub(crate) const DIRECTORY: &str = "logs";
-
-/// The target of events that say what becomes of jobs and nodes. Standard error does not show them unless it is
-/// asked to: there people see such things otherwise.
-pub(crate) const EVENTS: &str = "rainstorm_cluster::events";

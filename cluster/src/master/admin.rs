@@ -21,8 +21,8 @@ use super::workers::Workers;
 use crate::format::{Format, NewerFormat};
 use crate::job::Message;
 use crate::job::{WorkerId, json};
+use crate::master::context::Context;
 use crate::membership::boot_of;
-use crate::node::Context;
 
 /// The version of the layout.
 const VERSION: u32 = 1;

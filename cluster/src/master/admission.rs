@@ -294,7 +294,7 @@ impl ScriptRun {
             let steps = store.list_with_delimiter(Some(&job.clone().join("steps"))).await;
             for step in steps.map_err(failed)?.common_prefixes {
                 let store = Arc::clone(store);
-                let checkpoints = CheckpointStore::new(store, step, &self.scripts.node.writer());
+                let checkpoints = CheckpointStore::new(store, step, &self.scripts.node.writer);
                 if has_checkpoint(&checkpoints).await? {
                     found.extend(job.filename().map(str::to_owned));
                     break;

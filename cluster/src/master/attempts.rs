@@ -13,7 +13,7 @@ use super::convert::SharedGraph;
 use super::scale::Scale;
 use crate::codec::{self, decode_graph, encode_graph};
 use crate::job::{CheckpointStore, Head, json};
-use crate::node::Context;
+use crate::master::context::Context;
 
 /// An attempt, as it is in the store before any of its tasks is deployed.
 #[derive(Debug, Clone, Serialize, Deserialize)]

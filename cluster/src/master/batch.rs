@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use rainstorm_engine::Error;
-use rainstorm_engine::batch_query;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::BatchQuery;
 use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::{Error, batch_query};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 
 use super::analyze::show_plan;
 use super::events::{Events, Stop, rows_started, send, send_rows};
 use super::statements::{LISTING_DELAY, Listing, Statements};
-use crate::identity::unique_id;
+use crate::ids::unique_id;
 use crate::job::JobState;
 
 /// The system table that lists jobs.

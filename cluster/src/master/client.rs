@@ -57,7 +57,7 @@ pub(crate) struct ClientFacing(pub(super) Current);
 impl ClientFacing {
     /// Finds a node by its name, also one that was given up.
     fn node(&self, name: &str) -> Result<WorkerId, Status> {
-        let members = leading(&self.0)?.node.members.list();
+        let members = leading(&self.0)?.coordinator.node.members.list();
         if members.iter().any(|member| member.name == name) {
             return Ok(WorkerId::new(name));
         }
@@ -85,7 +85,7 @@ impl ClientService for ClientFacing {
         request: Request<ListJobsRequest>,
     ) -> Result<Response<ListJobsReply>, Status> {
         let ListJobsRequest { name, with_tasks } = request.into_inner();
-        let all = &leading(&self.0)?.jobs;
+        let all = &leading(&self.0)?.coordinator.jobs;
         let mut jobs = if with_tasks { all.list_with_tasks() } else { all.list() };
         jobs.retain(|job| name.is_empty() || job.id == name || job.name == name);
         let left_out = leave_out(&mut jobs, JOBS_BYTES);
@@ -101,14 +101,14 @@ impl ClientService for ClientFacing {
         if cancelled.map_err(|error| Status::unavailable(error.to_string()))? {
             return Ok(Response::new(CancelJobReply {}));
         }
-        let job = leading(&self.0)?.jobs.find_by_name(&job_id);
+        let job = leading(&self.0)?.coordinator.jobs.find_by_name(&job_id);
         let job = job.ok_or_else(|| no_job(&job_id))?;
         if job.state().is_end() {
             let verb = if job.state() == JobState::Cancelled { "was" } else { "has" };
             let text = format!("job {job_id} {verb} {} already", job.state().name());
             return Err(Status::failed_precondition(text));
         }
-        let mut running = leading(&self.0)?.jobs.running_inserts(&job_id);
+        let mut running = leading(&self.0)?.coordinator.jobs.running_inserts(&job_id);
         if running.is_empty() {
             running.push(job);
         }
@@ -126,7 +126,11 @@ impl ClientService for ClientFacing {
         request: Request<SavepointRequest>,
     ) -> Result<Response<SavepointReply>, Status> {
         let SavepointRequest { job_id } = request.into_inner();
-        let job = leading(&self.0)?.jobs.find_by_name(&job_id).ok_or_else(|| no_job(&job_id))?;
+        let job = leading(&self.0)?
+            .coordinator
+            .jobs
+            .find_by_name(&job_id)
+            .ok_or_else(|| no_job(&job_id))?;
         let saved = job.save().await;
         let path = saved.map_err(|error| Status::failed_precondition(error.to_string()))?;
         Ok(Response::new(SavepointReply { path }))
@@ -139,8 +143,8 @@ impl ClientService for ClientFacing {
         let RemoveSavepointRequest { path } = request.into_inner();
         let missing = || Status::not_found(format!("there is no savepoint {path}"));
         let (directory, name) = savepoint_of(&path).ok_or_else(missing)?;
-        let node = &leading(&self.0)?.node;
-        let store = CheckpointStore::new(Arc::clone(&node.files), directory, &node.writer());
+        let node = &leading(&self.0)?.coordinator.node;
+        let store = CheckpointStore::new(Arc::clone(&node.files), directory, &node.writer);
         let removed = store.remove_savepoint(&name).await;
         let removed = removed.map_err(|error| Status::unavailable(error.to_string()))?;
         if removed { Ok(Response::new(RemoveSavepointReply {})) } else { Err(missing()) }
@@ -152,16 +156,16 @@ impl ClientService for ClientFacing {
     ) -> Result<Response<DrainMemberReply>, Status> {
         let DrainMemberRequest { name } = request.into_inner();
         let node = self.node(&name)?;
-        let members = leading(&self.0)?.node.members.members();
+        let members = leading(&self.0)?.coordinator.node.members.members();
         let works = |member: &Member| member.id == node && member.roles.contains(&Role::Worker);
         if !members.iter().any(|(member, _)| works(member)) {
             return Err(Status::failed_precondition(format!("node {name} runs no tasks")));
         }
-        if !leading(&self.0)?.admin.can_spare(&node) {
+        if !leading(&self.0)?.coordinator.admin.can_spare(&node) {
             let text = format!("there is no other worker for the tasks of {name}");
             return Err(Status::failed_precondition(text));
         }
-        let remaining = leading(&self.0)?.admin.drain(&node).await;
+        let remaining = leading(&self.0)?.coordinator.admin.drain(&node).await;
         Ok(Response::new(DrainMemberReply { remaining }))
     }
 
@@ -171,7 +175,11 @@ impl ClientService for ClientFacing {
     ) -> Result<Response<MaintainMemberReply>, Status> {
         let MaintainMemberRequest { name, duration_ms } = request.into_inner();
         let node = self.node(&name)?;
-        leading(&self.0)?.admin.maintain(node, Duration::from_millis(duration_ms)).await;
+        leading(&self.0)?
+            .coordinator
+            .admin
+            .maintain(node, Duration::from_millis(duration_ms))
+            .await;
         Ok(Response::new(MaintainMemberReply {}))
     }
 
@@ -192,9 +200,9 @@ impl ClientService for ClientFacing {
         if name.is_empty() {
             return Err(Status::invalid_argument("a job has a name"));
         }
-        let removed = leading(&self.0)?.jobs.remove(&name);
+        let removed = leading(&self.0)?.coordinator.jobs.remove(&name);
         let were_known = removed.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        let files = past_jobs::remove(&leading(&self.0)?.node.files, &name).await;
+        let files = past_jobs::remove(&leading(&self.0)?.coordinator.node.files, &name).await;
         let files = files.map_err(|error| Status::unavailable(error.to_string()))?;
         if files == 0 && !were_known {
             return Err(no_job(&name));

@@ -15,8 +15,7 @@ use futures::FutureExt as _;
 use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::{SinkTarget, Stage};
 use rainstorm_engine::task::TaskId;
-use rainstorm_engine::time::Clock;
-use rainstorm_engine::time::Instant;
+use rainstorm_engine::time::{Clock, Instant};
 use rainstorm_engine::{Attempt, ErrorKind, Generation, Result, StageId};
 use rainstorm_proto::client;
 use tokio::sync::mpsc;
@@ -37,8 +36,8 @@ use crate::job::{
     Adopted, CheckpointStore, Deployment, Effect, Failure, HeldHead, JobConfig, JobManager,
     JobState, Message, WorkerId,
 };
-use crate::logs::EVENTS;
-use crate::node::Context;
+use crate::log_target::EVENTS;
+use crate::master::context::Context;
 
 /// Time between two tries to write how a job has ended.
 const KEEP_INTERVAL: Duration = Duration::from_secs(2);
@@ -97,9 +96,9 @@ pub(super) struct JobRunner {
 impl JobRunner {
     /// # Errors
     /// Those of [`Context::connectors`].
-    pub(super) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Result<Self> {
+    pub(super) fn new(node: &Context, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
         let (node, workers, jobs) = (node.clone(), workers.clone(), Arc::clone(jobs));
-        Ok(Self { connectors: node.connectors()?, node, workers, jobs })
+        Self { connectors: node.connectors.clone(), node, workers, jobs }
     }
 
     /// Tells whether anybody takes tasks now.
@@ -473,5 +472,4 @@ fn slots_of(placement: &BTreeMap<TaskId, WorkerId>) -> BTreeMap<WorkerId, usize>
 }
 
 #[cfg(test)]
-#[path = "driver_tests.rs"]
 mod tests;

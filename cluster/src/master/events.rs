@@ -15,7 +15,7 @@ use rainstorm_proto::client::{
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::exchange::encode_streams;
+use crate::codec::encode_streams;
 use crate::job::Failure;
 
 /// Where a client's events go.

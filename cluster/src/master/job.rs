@@ -6,17 +6,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use rainstorm_engine::state::Counts;
 use rainstorm_engine::time::{Instant, TimestampMs};
 use rainstorm_engine::{Attempt, Epoch, Error, ErrorKind, Generation, JobId, Result};
-use rainstorm_proto::client;
 use rainstorm_proto::master::{Progress, SnapshotReport};
 use rainstorm_proto::monitor::TaskMeasures;
-use rainstorm_proto::worker as wire;
+use rainstorm_proto::{client, worker as wire};
 use tokio::sync::{mpsc, watch};
 
 use super::convert::{self, SharedGraph};
 use super::late_rows::{self, LateRowWarnings};
 use super::scale::Scalable;
 use crate::job::{Failure, JobState, Message, WorkerId};
-use crate::logs::EVENTS;
+use crate::log_target::EVENTS;
 
 /// Checkpoints of a job that are told of.
 const REMEMBERED_CHECKPOINTS: usize = 10;

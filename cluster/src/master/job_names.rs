@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rainstorm_engine::{ErrorKind, JobId};
 
 use super::events::Stop;
-use crate::identity::unique_id;
+use crate::ids::unique_id;
 use crate::job::Failure;
 
 /// Makes a name for a script that has none.

@@ -12,8 +12,8 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::job::Job;
-use crate::fs::timeline_start;
 use crate::job::{JobState, Message, WorkerId};
+use crate::timeline::timeline_start;
 
 /// Ended jobs that are remembered for `SHOW JOBS`.
 const REMEMBERED_JOBS: usize = 1000;

@@ -247,5 +247,4 @@ async fn forward(
 }
 
 #[cfg(test)]
-#[path = "lane_tests.rs"]
 mod tests;

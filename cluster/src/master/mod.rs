@@ -25,7 +25,9 @@ mod attempts;
 mod batch;
 mod catalog;
 mod client;
+pub(crate) mod context;
 mod convert;
+mod coordinator;
 mod driver;
 mod events;
 mod job;
@@ -33,6 +35,7 @@ mod job_names;
 mod jobs;
 mod lane;
 pub(crate) mod late_rows;
+pub(crate) mod members_table;
 mod past_jobs;
 mod plan_script;
 mod planning;
@@ -50,6 +53,8 @@ mod suspended;
 mod take_up;
 #[cfg(test)]
 mod testbed;
+#[cfg(test)]
+mod testing;
 mod workers;
 
 use std::sync::Arc;
@@ -63,11 +68,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use self::admin::Admin;
 use self::batch::BatchQueries;
 use self::client::ClientFacing;
-use self::driver::JobRunner;
-use self::jobs::Jobs;
+use self::coordinator::Coordinator;
 use self::plan_script::ScriptPlanner;
 use self::rescale::Rescaler;
 use self::script::Scripts;
@@ -75,15 +78,12 @@ use self::service::WorkerFacing;
 use self::session_service::SessionFacing;
 use self::statements::Statements;
 pub(crate) use self::submitted::request as submitted_request;
-use self::workers::Workers;
-use crate::exchange::MAX_MESSAGE_BYTES;
-use crate::node::Context;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::master::context::Context;
 
-/// The master of a cluster, as a part of a [`Node`](crate::node::Node).
+/// The master of a cluster, as a part of a node.
 pub struct Master {
-    node: Context,
-    jobs: Arc<Jobs>,
-    admin: Arc<Admin>,
+    coordinator: Coordinator,
     scripts: Arc<Scripts>,
     /// Cancelled when it leads no more, and is to take up no further script.
     leads: CancellationToken,
@@ -108,7 +108,7 @@ pub(crate) fn session_service(current: Current) -> SessionsServer<SessionFacing>
 
 /// Returns what a node does for workers while it leads.
 pub(crate) fn worker_service(current: Current) -> MasterServer<WorkerFacing> {
-    MasterServer::new(WorkerFacing(current))
+    MasterServer::new(WorkerFacing::new(move || Ok(leading(&current)?.coordinator.clone())))
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
@@ -124,22 +124,21 @@ impl Master {
     /// # Errors
     /// If the records of earlier masters cannot be read.
     pub(crate) async fn open(node: Context, term: u64) -> Result<Self, Error> {
-        let jobs = Arc::new(Jobs::after(past_jobs::list(&node.files).await?, term));
-        let workers = Workers::new(&node);
+        let coordinator = Coordinator::open(node, term).await?;
+        let Coordinator { node, jobs, workers, admin, runner } = coordinator.clone();
         let statements = Arc::new(Statements::new(&node.clock, &jobs));
-        let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
         let planner = Arc::new(ScriptPlanner::new(&node, &workers));
         let scripts = Arc::new(Scripts {
-            batch: BatchQueries::new(node.connectors()?, &statements),
+            batch: BatchQueries::new(node.connectors.clone(), &statements),
             statements,
-            runner: JobRunner::new(&node, &workers, &jobs)?,
-            rescaler: Rescaler::new(&node.clock, &workers, &jobs, &planner),
+            runner,
+            rescaler: Rescaler::new(&node.clock, &workers, &jobs),
             planner,
-            admin: Arc::clone(&admin),
-            jobs: Arc::clone(&jobs),
-            node: node.clone(),
+            admin,
+            jobs,
+            node,
         });
-        Ok(Self { node, jobs, admin, scripts, leads: CancellationToken::new() })
+        Ok(Self { coordinator, scripts, leads: CancellationToken::new() })
     }
 
     /// Goes on with the scripts that were submitted to the last master and had not ended with it.
@@ -150,28 +149,28 @@ impl Master {
 
     /// Lists all jobs with their tasks, newest first.
     pub(crate) fn jobs(&self) -> Vec<rainstorm_proto::client::Job> {
-        self.jobs.list_with_tasks()
+        self.coordinator.jobs.list_with_tasks()
     }
 
     /// Lists all nodes, with what people have asked of each.
     pub(crate) fn members(&self) -> Vec<MemberStatus> {
-        self.admin.members()
+        self.coordinator.admin.members()
     }
 
     /// Returns when all jobs have ended, one way or another.
     pub async fn jobs_ended(&self) {
-        self.jobs.all_ended().await;
+        self.coordinator.jobs.all_ended().await;
     }
 
     /// Leaves the tasks of submitted scripts running for the next master, and stops all other jobs.
     pub(crate) fn resign(&self) {
         self.leads.cancel();
-        self.jobs.resign();
+        self.coordinator.jobs.resign();
     }
 
     /// Stops all jobs and returns when they have stopped. Submitted scripts go on with the next master.
     pub async fn cancel_jobs(&self) {
         self.leads.cancel();
-        self.jobs.suspend_all().await;
+        self.coordinator.jobs.suspend_all().await;
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use object_store::ObjectStore;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
@@ -12,17 +13,18 @@ use rainstorm_planner::Planner;
 use rainstorm_planner::error::{SqlError, SqlErrors};
 use rainstorm_planner::script::{JobPlan, Script, Step};
 use rainstorm_planner::session::Session;
-use rainstorm_proto::client::ExecuteRequest;
+use rainstorm_proto::client::{ExecuteRequest, Failed};
 
 use super::catalog::{SharedCatalog, Snapshot};
 use super::events::Stop;
 use super::job_names;
 use super::planning;
 use super::run_record::RunRecord;
+use super::scale::{Replan, Scale, widths};
 use super::sessions::{SessionState, Sessions};
 use super::workers::Workers;
 use crate::job::Failure;
-use crate::node::Context;
+use crate::master::context::Context;
 
 /// Setting under which the number of tasks per operator is found.
 const PARALLELISM: &str = "parallelism.default";
@@ -63,22 +65,39 @@ pub(super) struct Again {
 }
 
 impl Again {
-    /// Plans one of its jobs, which are numbered from 1, for some number of tasks per operator.
-    pub(super) async fn plan(
-        &self,
-        planner: &ScriptPlanner,
-        number: usize,
-        parallelism: usize,
-    ) -> Result<JobGraph, Stop> {
-        let mut session = self.session.clone();
+    /// Returns the scale of one of its jobs, as first planned.
+    pub(super) fn scale_of(&self, graph: &JobGraph) -> Scale {
+        Scale { asked: widths(graph).max().filter(|_| !self.by_slots), slots: self.slots }
+    }
+}
+
+/// Plans one job of a script for another parallelism.
+pub(super) struct Replanner {
+    pub(super) planner: Arc<ScriptPlanner>,
+    pub(super) script: Arc<Again>,
+    /// The job's position among the script's jobs, from 1.
+    pub(super) number: usize,
+}
+
+#[async_trait]
+impl Replan for Replanner {
+    async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed> {
+        let failed = |stop| match stop {
+            Stop::Failed(failed) => failed,
+            Stop::Cancelled(_) | Stop::Gone => {
+                Failed { message: "planning was cancelled".to_owned(), ..Failed::default() }
+            }
+        };
+        let Again { session, request, kept, .. } = &*self.script;
+        let mut session = session.clone();
         session.settings.fix_parallelism(parallelism);
-        let planned = planner.plan_in(session, &self.request, &self.kept, false).await?;
-        let jobs = planned.steps.into_iter().filter_map(|step| match step {
+        let planned = self.planner.plan_in(session, request, kept, false).await.map_err(failed)?;
+        let mut jobs = planned.steps.into_iter().filter_map(|step| match step {
             Step::Job(plan) => Some(plan.graph),
             _ => None,
         });
         let missing = || Failure::new(ErrorKind::Bug, "a script has fewer jobs than it had");
-        jobs.into_iter().nth(number - 1).ok_or_else(|| missing().into())
+        jobs.nth(self.number - 1).ok_or_else(|| failed(missing().into()))
     }
 }
 

@@ -12,7 +12,6 @@ use rainstorm_engine::time::ClockRef;
 use super::events::Stop;
 use super::job::Job;
 use super::jobs::Jobs;
-use super::plan_script::ScriptPlanner;
 use super::scale::{Scalable, Scale, widths};
 use super::workers::Workers;
 use crate::job::{Failure, JobState, Message, PlannedGraph};
@@ -32,18 +31,11 @@ pub(super) struct Rescaler {
     clock: ClockRef,
     workers: Workers,
     jobs: Arc<Jobs>,
-    planner: Arc<ScriptPlanner>,
 }
 
 impl Rescaler {
-    pub(super) fn new(
-        clock: &ClockRef,
-        workers: &Workers,
-        jobs: &Arc<Jobs>,
-        planner: &Arc<ScriptPlanner>,
-    ) -> Self {
-        let (clock, jobs, planner) = (Arc::clone(clock), Arc::clone(jobs), Arc::clone(planner));
-        Self { clock, workers: workers.clone(), jobs, planner }
+    pub(super) fn new(clock: &ClockRef, workers: &Workers, jobs: &Arc<Jobs>) -> Self {
+        Self { clock: Arc::clone(clock), workers: workers.clone(), jobs: Arc::clone(jobs) }
     }
 
     /// Has the running jobs of a name go on with another number of tasks per operator, and says so once they
@@ -84,7 +76,7 @@ impl Rescaler {
     ) -> Result<usize, Stop> {
         let unplanned = || Failure::new(ErrorKind::Bug, "a job that was not planned by a script");
         let scalable = job.scales().ok_or_else(unplanned)?;
-        let graph = scalable.again.plan(&self.planner, scalable.number, parallelism).await?;
+        let graph = scalable.replanner.plan(parallelism).await.map_err(Stop::Failed)?;
         let graph = Arc::new(graph.with_ids_of(&scalable.graph));
         let differs = widths(&graph).ne(widths(&scalable.graph));
         job.scales_by(Scalable { graph: Arc::clone(&graph), scale, ..scalable });

@@ -2,19 +2,32 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use rainstorm_engine::graph::JobGraph;
+use rainstorm_proto::client::Failed;
 use serde::{Deserialize, Serialize};
 
-use super::plan_script::Again;
+/// Plans a running job again, for another parallelism.
+#[async_trait]
+pub trait Replan: Send + Sync {
+    /// Returns the job's graph with `parallelism` tasks per operator.
+    async fn plan(&self, parallelism: usize) -> Result<JobGraph, Failed>;
+}
 
 /// One of a script's jobs, as it can be planned for other numbers of tasks.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Scalable {
-    pub(super) again: Arc<Again>,
-    pub(super) number: usize,
+    /// Plans it for another parallelism.
+    pub(super) replanner: Arc<dyn Replan>,
     /// What runs, or is about to.
     pub(super) graph: Arc<JobGraph>,
     pub(super) scale: Scale,
+}
+
+impl std::fmt::Debug for Scalable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Scalable").field("scale", &self.scale).finish_non_exhaustive()
+    }
 }
 
 /// What the number of a job's tasks follows from.
@@ -27,11 +40,6 @@ pub(super) struct Scale {
 }
 
 impl Scale {
-    /// Returns that of a job as its script has planned it.
-    pub(super) fn planned(again: &Again, graph: &JobGraph) -> Self {
-        Self { asked: widths(graph).max().filter(|_| !again.by_slots), slots: again.slots }
-    }
-
     /// Returns the parallelism that fits the slots.
     pub(super) fn parallelism(self) -> usize {
         self.asked.map_or(self.slots, |asked| asked.min(self.slots))

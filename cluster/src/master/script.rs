@@ -22,17 +22,16 @@ use super::batch::{BatchQueries, BatchStep};
 use super::driver::JobRunner;
 use super::events::{Events, Stop, rows_started, send, show};
 use super::job::Job;
-use super::jobs::Jobs;
-use super::jobs::NameClaim;
+use super::jobs::{Jobs, NameClaim};
 use super::plan_script::{Again, Planned, ScriptPlanner, is_durable};
 use super::rescale::Rescaler;
 use super::statements::Statements;
 use super::submitted::Submitted;
 use super::{analyze, job_names, show_jobs};
-use crate::identity::unique_id;
+use crate::ids::unique_id;
 use crate::job::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
-use crate::membership::table_of_members;
-use crate::node::Context;
+use crate::master::context::Context;
+use crate::master::members_table::table_of_members;
 
 /// How often a client hears how its job is getting on.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -183,7 +182,7 @@ impl ScriptRun {
     /// Returns where the checkpoints of a step's job are.
     pub(super) fn checkpoints(&self, number: usize) -> CheckpointStore {
         let store = Arc::clone(&self.scripts.node.files);
-        CheckpointStore::new(store, self.directory(number), &self.scripts.node.writer())
+        CheckpointStore::new(store, self.directory(number), &self.scripts.node.writer)
     }
 
     /// Starts the script and lets it run on without its client, and with the next master if need be.

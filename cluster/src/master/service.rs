@@ -7,16 +7,23 @@ use rainstorm_proto::master::{DrainReply, DrainRequest, ReportReply, ReportReque
 use tonic::{Request, Response, Status};
 
 use super::convert;
-use super::{Current, leading};
+use super::coordinator::Coordinator;
 use crate::job::{Message, WorkerId};
 
 /// Takes reports, and moves tasks.
-pub(crate) struct WorkerFacing(pub(super) Current);
+pub struct WorkerFacing(Box<dyn Fn() -> Result<Coordinator, Status> + Send + Sync>);
+
+impl WorkerFacing {
+    /// Creates the service. `leader` returns the coordinator, or fails if this node is not the leader.
+    pub fn new(leader: impl Fn() -> Result<Coordinator, Status> + Send + Sync + 'static) -> Self {
+        Self(Box::new(leader))
+    }
+}
 
 #[tonic::async_trait]
 impl MasterService for WorkerFacing {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
-        leading(&self.0)?.admin.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
+        self.0()?.admin.drain(&WorkerId::new(&request.into_inner().worker_id)).await;
         Ok(Response::new(DrainReply {}))
     }
 
@@ -28,7 +35,7 @@ impl MasterService for WorkerFacing {
         let attempt =
             request.attempt.ok_or_else(|| Status::invalid_argument("a report without a job"))?;
         let id = (Generation(attempt.generation), Attempt(attempt.attempt));
-        let master = leading(&self.0)?;
+        let master = self.0()?;
         let jobs = &master.jobs;
         // Before the job is looked at: it may be adopted in between.
         let is_open =

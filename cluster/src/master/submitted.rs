@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 
 use super::run_record::RunRecord;
 use crate::job::{CheckpointStore, Head, json};
-use crate::node::Context;
 
 /// The version of the layout.
 const FORMAT: u16 = 1;
@@ -76,16 +75,21 @@ impl Submitted {
 
     /// Returns the request with which the script of a name goes on: from its latest checkpoints, or
     /// from the beginning where it has none of its own.
-    async fn request_to_go_on(&self, node: &Context, name: &str) -> Result<ExecuteRequest> {
+    async fn request_to_go_on(
+        &self,
+        files: &Arc<dyn ObjectStore>,
+        writer: &str,
+        name: &str,
+    ) -> Result<ExecuteRequest> {
         let request = self.request(name)?;
-        let finished = RunRecord::read(&node.files, name).await?.unwrap_or_default().finished;
+        let finished = RunRecord::read(files, name).await?.unwrap_or_default().finished;
         let steps = Path::from("jobs").join(name).join("steps");
-        let listed = node.files.list_with_delimiter(Some(&steps)).await;
+        let listed = files.list_with_delimiter(Some(&steps)).await;
         let listed = listed.map_err(|error| Error::storage(format!("list {steps}"), error))?;
         let mut gets_on = false;
         for step in listed.common_prefixes {
             let number = step.filename().and_then(|number| number.parse::<usize>().ok());
-            let store = CheckpointStore::new(Arc::clone(&node.files), step, &node.writer());
+            let store = CheckpointStore::new(Arc::clone(files), step, writer);
             let held = store.head().await?;
             if let Some(held) = &held {
                 fetch(&store, &held.head).await?;
@@ -146,9 +150,13 @@ pub(super) async fn names(store: &Arc<dyn ObjectStore>) -> Result<Vec<String>> {
 }
 
 /// Returns the id of a submission and the request by which it goes on; `None` where it has ended by now.
-pub(super) async fn read(node: &Context, name: &str) -> Result<Option<(String, ExecuteRequest)>> {
-    let found = json::read::<Submitted>(&*node.files, &path(name), FORMAT).await?;
+pub(super) async fn read(
+    files: &Arc<dyn ObjectStore>,
+    writer: &str,
+    name: &str,
+) -> Result<Option<(String, ExecuteRequest)>> {
+    let found = json::read::<Submitted>(&**files, &path(name), FORMAT).await?;
     let Some((submitted, _)) = found else { return Ok(None) };
-    let request = submitted.request_to_go_on(node, name).await?;
+    let request = submitted.request_to_go_on(files, writer, name).await?;
     Ok(Some((submitted.id, request)))
 }

@@ -55,7 +55,7 @@ async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     let clock = &scripts.node.clock;
     let deadline = clock.instant() + FILES_TIMEOUT;
     let found = loop {
-        match read(&scripts.node, name).await {
+        match read(&scripts.node.files, &scripts.node.writer, name).await {
             Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
                 tracing::info!(job_id = name, %error, "a submitted script waits for its files");
                 clock.sleep(PAUSE).await;
@@ -86,7 +86,7 @@ mod tests {
     use rainstorm_proto::client::ExecuteRequest;
 
     use super::super::submitted::Submitted;
-    use super::super::testbed::master;
+    use super::super::testing::master;
     use super::*;
     use crate::job::lossy_store::LossyStore;
 
@@ -100,11 +100,11 @@ mod tests {
         let request =
             ExecuteRequest { text, job_name, detached: true, ..ExecuteRequest::default() };
         Submitted::new("id", &request, [].into()).write(&files, "copy").await.unwrap();
-        let master = master(&Arc::default(), &files).await;
+        let master = master(&files).await;
         store.fails_listing.store(true, Ordering::Relaxed);
         take_up(Arc::clone(&master.scripts)).await;
         assert!(!store.fails_listing.load(Ordering::Relaxed));
-        while master.jobs.running_inserts("copy").is_empty() {
+        while master.coordinator.jobs.running_inserts("copy").is_empty() {
             tokio::task::yield_now().await;
         }
     }

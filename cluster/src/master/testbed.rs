@@ -7,6 +7,8 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use object_store::ObjectStore;
 use object_store::memory::InMemory;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::storage::Storage;
 use rainstorm_engine::time::{Clock as _, SystemClock};
 use rainstorm_proto::membership::MemberStatus;
 use rainstorm_proto::worker::worker_server::{self, WorkerServer};
@@ -17,11 +19,10 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::Master;
-use crate::dial::{Caller, Route};
-use crate::identity::Identity;
+use super::coordinator::Coordinator;
+use crate::dial::Caller;
+use crate::master::context::Context;
 use crate::membership::{Event, Health, Member, Membership, NodeId, Role};
-use crate::node::Context;
 
 /// What a worker answers to a command.
 #[derive(Debug, Clone)]
@@ -227,21 +228,22 @@ impl Membership for FakeMembers {
 }
 
 /// Makes a master of these members whose files are in a store.
-pub(super) async fn master(members: &Arc<FakeMembers>, files: &Arc<dyn ObjectStore>) -> Master {
-    let caller = Caller::default();
+pub(super) async fn master(
+    members: &Arc<FakeMembers>,
+    files: &Arc<dyn ObjectStore>,
+) -> Coordinator {
+    let storage = Storage::new([("sdfs".to_owned(), Arc::clone(files))]);
     let context = Context {
         records: None,
-        name: "m".into(),
         address: "127.0.0.1:1".into(),
-        identity: Identity { cluster_id: None, node_id: Uuid::nil(), boot: 1 },
-        leader: Route::to("127.0.0.1:1", &caller).unwrap(),
-        caller,
+        writer: "m".into(),
+        caller: Caller::default(),
         members: Arc::clone(members) as _,
         clock: Arc::new(SystemClock),
         files: Arc::clone(files),
-        standard_input: false,
+        connectors: ConnectorContext { storage, clock: Arc::new(SystemClock) },
     };
-    Master::open(context, 1).await.unwrap()
+    Coordinator::open(context, 1).await.unwrap()
 }
 
 /// Makes a store that is empty.

@@ -9,10 +9,10 @@ use tokio::sync::watch;
 
 use crate::deadline::Connection;
 use crate::dial::{self, Caller};
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::job::{WorkerId, WorkerSlots};
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::master::context::Context;
 use crate::membership::{Health, Member, Membership, MembershipRef, Role};
-use crate::node::Context;
 
 /// Workers whose silence is borne, and until when. They get nothing new.
 pub(super) type Maintained = BTreeMap<WorkerId, Instant>;

@@ -11,12 +11,11 @@ use tokio::net::TcpStream;
 use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
-use super::gbp;
 use super::gossip::Gossip;
 use super::swim::{Claim, Refusal, Update};
-use super::{Member, Membership as _, Role, release};
+use super::{Member, Membership as _, Role, gbp, release};
 use crate::dial::{self, Caller};
-use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::refusals;
 
 /// How long an exchange may take.

@@ -19,9 +19,9 @@ use super::seal::{Opener, Sealer};
 use super::swim::{Claim, Config, Effect, Packet, Refusal, Swim, Update};
 use super::{Event, Health, Member, Membership, Role, list, release};
 use crate::dial::Caller;
-use crate::exchange::MAX_MESSAGE_BYTES;
-use crate::identity::unique_id;
-use crate::logs::EVENTS;
+use crate::ids::unique_id;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::log_target::EVENTS;
 use crate::refusals::Refusals;
 
 /// How long nothing is received after the socket has failed.

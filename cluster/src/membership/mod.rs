@@ -26,7 +26,6 @@ use uuid::Uuid;
 
 pub(crate) use self::exchange::{Contact, find_cluster};
 pub use self::gossip::Gossip;
-pub(crate) use self::list::{leader_of, table_of_members};
 pub(crate) use self::seeds::Seeds;
 pub(crate) use self::swim::boot_of;
 

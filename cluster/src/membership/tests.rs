@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::{Event, Gossip, Health, Member, Membership as _, NodeId, Role};
 use crate::dial::Caller;
-use crate::exchange::incoming;
+use crate::listen::incoming;
 
 const CLUSTER: Uuid = Uuid::from_u128(7);
 

@@ -17,7 +17,7 @@ use tonic::transport::Server;
 
 use super::Monitor;
 use super::samples::Sample;
-use crate::worker::incoming;
+use crate::listen::incoming;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 

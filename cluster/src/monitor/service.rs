@@ -7,8 +7,9 @@ use tonic::{Request, Response, Status};
 
 use super::Monitor;
 use super::rows::{self, Columns, Rows};
-use crate::exchange::{MAX_MESSAGE_BYTES, encode_streams};
-use crate::membership::table_of_members;
+use crate::codec::encode_streams;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::master::members_table::table_of_members;
 
 impl Monitor {
     /// Returns the service to be served at the node's address.

@@ -21,7 +21,7 @@ use super::log_table;
 use super::rows::Columns;
 use crate::deadline::Connection;
 use crate::dial::connection;
-use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::log_search::is_gone;
 use crate::node::Context;
 

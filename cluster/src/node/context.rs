@@ -10,11 +10,12 @@ use rainstorm_engine::storage::{LocalStore, Storage};
 use rainstorm_engine::time::ClockRef;
 
 use super::Config;
-use crate::dial::{Caller, Route};
+use crate::dial::Caller;
 use crate::fs::Sdfs;
 use crate::identity::Identity;
 use crate::membership::{Member, MembershipRef, NodeId, Role};
 use crate::monitor::ClusterTables;
+use crate::route::Route;
 
 /// Who a node is, and what its parts work with. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -51,6 +52,23 @@ impl Context {
         let storage = if self.standard_input { storage.with_standard_input() } else { storage };
         let storage = storage.with_system(Arc::new(ClusterTables(self.clone())));
         Ok(ConnectorContext { storage, clock: Arc::clone(&self.clock) })
+    }
+
+    /// Returns the part of the context that a master uses.
+    ///
+    /// # Errors
+    /// As [`connectors`](Self::connectors).
+    pub(crate) fn for_master(&self) -> Result<crate::master::context::Context> {
+        Ok(crate::master::context::Context {
+            address: self.address.clone(),
+            writer: self.writer(),
+            caller: self.caller.clone(),
+            members: Arc::clone(&self.members),
+            clock: Arc::clone(&self.clock),
+            files: Arc::clone(&self.files),
+            records: self.records.clone(),
+            connectors: self.connectors()?,
+        })
     }
 
     /// Returns a name that no other start of a node writes under.

@@ -10,10 +10,10 @@ use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::{Config, Context, StartError, original};
-use crate::dial::Route;
 use crate::fs::{self, Chunks, FsError, RemoteStore, RoutedStore, Sdfs, SdfsStore, StoredLog};
 use crate::identity::DataDirectory;
 use crate::raft::wire;
+use crate::route::Route;
 
 /// Time between two looks whether a node's former ids are still among the masters.
 const RETIRE_INTERVAL: Duration = Duration::from_millis(250);

@@ -95,7 +95,7 @@ impl Leading {
 }
 
 async fn open(context: &Context, term: u64, takes_up: bool) -> Result<Arc<Master>> {
-    let master = Arc::new(Master::open(context.clone(), term).await?);
+    let master = Arc::new(Master::open(context.for_master()?, term).await?);
     if takes_up {
         master.take_up_submitted();
     }

@@ -11,7 +11,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::Context;
 use crate::identity::DataDirectory;
 use crate::log_search::LogsOfNode;
-use crate::logs::{self, Config, EVENTS, Follower, Journal, Keeper, LogFiles, Queue, Writer};
+use crate::log_target::EVENTS;
+use crate::logs::{self, Config, Follower, Journal, Keeper, LogFiles, Queue, Writer};
 use crate::membership::{Health, Role};
 
 /// Time between two times that new lines are put into the cluster's files: with the time that it takes,

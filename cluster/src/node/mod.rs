@@ -35,7 +35,7 @@ use self::logging::Logging;
 use self::meeting::meet;
 use self::server::{Listeners, serve};
 use self::working::Working;
-use crate::dial::{Caller, Route};
+use crate::dial::Caller;
 use crate::fs::{self, Chunks, Sdfs};
 use crate::identity::{DataDirectory, Identity, IdentityError};
 use crate::key::ClusterKey;
@@ -43,6 +43,7 @@ pub use crate::logs::{LineFormat, LogFiles};
 use crate::master::Master;
 use crate::membership::{Contact, Gossip, MembershipRef, find_cluster};
 use crate::monitor::Monitor;
+use crate::route::Route;
 
 /// How long other nodes may take to get chunks from one that is to end.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -188,7 +189,8 @@ impl Node {
         let own = context::member(&name, &address, identity, &config);
         let gossip = Arc::new(Gossip::new(own, cluster_id, socket, caller.clone(), clock.clone()));
         let members = Arc::clone(&gossip) as MembershipRef;
-        let leader = Route::to_leader(Arc::clone(&members), caller.clone(), &first);
+        let known = Arc::clone(&members);
+        let leader = Route::to_leader(move || known.leader(), caller.clone(), &first);
         let leader = leader.map_err(|error| Error::Invalid(format!("address {first}: {error}")))?;
         let masters = fs::Masters { members: members.clone(), caller: caller.clone() };
         let files = fs::Config { masters: Some(masters), ..fs::Config::of(&data, clock.clone()) };

@@ -8,7 +8,7 @@ use rainstorm_engine::{Attempt, Generation, JobId, StageId};
 use rainstorm_proto::worker as proto;
 use tonic::Status;
 
-use crate::fs::timeline_start;
+use crate::timeline::timeline_start;
 
 /// One deployment of a job; of one job, newer ones are greater.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -8,8 +8,8 @@ use rainstorm_proto::master::{DrainRequest, ReportRequest};
 use tonic::{Code, Status};
 
 use crate::deadline::Connection;
-use crate::dial::Route;
-use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::route::Route;
 
 /// Takes a worker's reports.
 #[async_trait]

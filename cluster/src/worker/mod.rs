@@ -33,6 +33,8 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use attempt::Attempt;
+use compute::Compute;
 use datafusion::execution::TaskContext;
 use object_store::ObjectStore;
 use rainstorm_engine::connector::ConnectorContext;
@@ -42,13 +44,12 @@ use rainstorm_proto::worker::worker_server::WorkerServer;
 use tonic::Status;
 
 use crate::dial::Caller;
-use crate::exchange::{MAX_MESSAGE_BYTES, Peers};
-use attempt::Attempt;
-use compute::Compute;
+use crate::exchange::Peers;
+use crate::limits::MAX_MESSAGE_BYTES;
+pub use crate::listen::{incoming, tuned};
+
 pub use identity::AttemptId;
 pub use link::{GrpcMaster, MasterLink};
-
-pub use crate::exchange::{incoming, tuned};
 
 /// Ended jobs that are remembered, the newest ones, so that late commands of their attempts are
 /// refused.

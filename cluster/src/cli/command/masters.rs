@@ -26,8 +26,8 @@ use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_leader;
 use crate::deadline::Connection;
 use crate::dial::Caller;
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::Backup;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::membership::find_cluster;
 use crate::raft::wire;
 

@@ -18,7 +18,7 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Format, show_batch, write_pages, write_results, write_screen};
 use crate::cli::reach::{add_admin_states, reach_any, reach_running};
 use crate::deadline::Connection;
-use crate::membership::table_of_members;
+use crate::master::members_table::table_of_members;
 
 /// Time between two looks at the list while it is watched.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);

@@ -239,7 +239,7 @@ struct Scratch {
 
 impl Scratch {
     fn new() -> Result<Self> {
-        let name = format!("rainstorm-nexmark-{}", crate::identity::unique_id().simple());
+        let name = format!("rainstorm-nexmark-{}", crate::ids::unique_id().simple());
         let path = std::env::temp_dir().join(name);
         std::fs::create_dir_all(&path)
             .map_err(|error| CliError::io(format!("create {}", path.display()), error))?;

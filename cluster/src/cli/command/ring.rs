@@ -26,7 +26,8 @@ use crate::cli::progress::Meter;
 use crate::cli::reach::reach_leader;
 use crate::deadline::Connection;
 use crate::dial::{self, Caller};
-use crate::fs::{ChunkId, Space, epoch_from_wire};
+use crate::fs::disk::Space;
+use crate::fs::{ChunkId, epoch_from_wire};
 use crate::ring::epoch::{Epoch, State};
 use crate::ring::placement::Placement;
 
@@ -325,7 +326,7 @@ async fn name_obstacles(known: &Known, leaving: Uuid) {
         let reason = match known.stock(*node).await {
             None => "does not answer",
             Some(DescribeReply { available_bytes, total_bytes, .. })
-                if Space { available_bytes, total_bytes }.is_full() =>
+                if crate::fs::is_full(Space { available_bytes, total_bytes }) =>
             {
                 "has a full disk"
             }

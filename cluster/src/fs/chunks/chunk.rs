@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use crate::fs::disk::{DiskRef, Space, directory_of};
 use crate::fs::error::{FsError, Result};
+use crate::fs::space;
 use crate::ring::inventory::{Held, Inventory};
 use crate::ring::keys::{Key, KeyRange, key_of};
 
@@ -127,7 +128,7 @@ impl ChunkStore {
     pub(crate) fn put(&self, id: &ChunkId, pieces: &[Bytes]) -> Result<()> {
         let path = self.path(id);
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
-        self.disk.check_space(&self.incoming, length.into())?;
+        space::check_disk(&*self.disk, &self.incoming, length.into())?;
         let is_held = self.touch(id);
         self.create_group(directory_of(&path))?;
         if !is_held || self.read_verified(id).is_err() {
@@ -345,7 +346,7 @@ mod tests {
 
     use super::*;
     use crate::fs::disk::RealDisk;
-    use crate::fs::disk::simulated::{Call, Fault, SimulatedDisk};
+    use crate::fs::simulated_disk::{Call, Fault, SimulatedDisk};
 
     fn open(directory: &Path) -> ChunkStore {
         ChunkStore::open(Arc::new(RealDisk::default()), directory).unwrap()

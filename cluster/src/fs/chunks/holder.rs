@@ -15,10 +15,10 @@ use uuid::Uuid;
 
 use super::chunk::{ChunkId, ChunkStore};
 use crate::deadline::Connection;
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::error::{FsError, Result};
 use crate::fs::peers::{Peers, remote};
 use crate::fs::threads::Threads;
+use crate::limits::MAX_MESSAGE_BYTES;
 
 /// How long a node may take for a chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);

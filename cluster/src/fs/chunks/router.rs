@@ -46,7 +46,7 @@ impl Router {
         peers: Arc<Peers>,
         clock: ClockRef,
     ) -> Self {
-        let seed = crate::identity::unique_id().as_u64_pair().0;
+        let seed = crate::ids::unique_id().as_u64_pair().0;
         let member = members.members().into_iter().find(|(member, _)| member.uuid == own);
         let points = member.map_or(points_by(1), |(member, _)| host(member).points);
         // Others know its address by the membership.

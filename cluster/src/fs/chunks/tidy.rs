@@ -18,7 +18,6 @@ use super::chunk::{ChunkId, ChunkStore};
 use super::holder::{Holder as _, Proof};
 use super::holders::Layout;
 use super::own::Chunks;
-use crate::dial::Route;
 use crate::fs::config::Config;
 use crate::fs::error::{FsError, Result};
 use crate::fs::masters::Remote;
@@ -27,6 +26,7 @@ use crate::ring::epoch::Epoch;
 use crate::ring::inventory::comparison::{Answer, Comparison, Difference, Summary};
 use crate::ring::inventory::{ChunkHash, Held};
 use crate::ring::keys::KeyRange;
+use crate::route::Route;
 
 /// Time between two looks, if nobody rings.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -29,7 +29,7 @@ pub(crate) const UPLOADS: &str = "_uploads";
 #[async_trait]
 impl MultipartStore for RemoteStore {
     async fn create_multipart(&self, _: &Path) -> Result<MultipartId> {
-        Ok(crate::identity::unique_id().to_string())
+        Ok(crate::ids::unique_id().to_string())
     }
 
     async fn put_part(

@@ -27,12 +27,13 @@ use super::wire::{
     attributes_to_proto, error, get_to_proto, info_from_proto, is_transient, outcome_unknown,
 };
 use crate::deadline::Connection;
-use crate::dial::{Caller, Route};
-use crate::exchange::MAX_MESSAGE_BYTES;
+use crate::dial::Caller;
 use crate::fs::error::{FsError, FsErrorKind};
 use crate::fs::records::record::etag_text;
 use crate::fs::{Chunks, FileInfo};
 use crate::key::ClusterKey;
+use crate::limits::MAX_MESSAGE_BYTES;
+use crate::route::Route;
 
 type GetPart = proto::get_reply::Part;
 
@@ -362,7 +363,7 @@ fn copy_request(from: &Path, to: &Path, create: bool) -> proto::CopyRequest {
 }
 
 pub(super) fn request_id() -> Bytes {
-    Bytes::copy_from_slice(crate::identity::unique_id().as_bytes())
+    Bytes::copy_from_slice(crate::ids::unique_id().as_bytes())
 }
 
 fn put_header(location: &Path, attributes: &object_store::Attributes) -> Result<proto::PutHeader> {

@@ -1,8 +1,6 @@
 //! The disk below the store. All file access goes through [`Disk`], so that tests can cut the power.
 
 mod real;
-#[cfg(test)]
-pub(crate) mod simulated;
 
 use std::fmt::Debug;
 use std::io::{self, Write};
@@ -10,13 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub(crate) use self::real::{RealDisk, write_atomically};
-use super::error::{FsError, Result};
-
-/// The share of a disk that is held back: one part in this many.
-const RESERVE_DIVISOR: u64 = 20;
-/// The most that is held back. Deleting and repairing need no more on a large disk, and one that a
-/// person would not call full is not refused.
-const MAX_RESERVE_BYTES: u64 = 1 << 30;
 
 /// How much room a disk has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,52 +89,9 @@ impl dyn Disk {
         self.rename(&new, path)?;
         self.sync_directory(directory_of(path))
     }
-
-    /// Refuses a write that would eat into what is held back.
-    ///
-    /// # Errors
-    /// `Full`, `Io`.
-    pub(crate) fn check_space(&self, path: &Path, needed_bytes: u64) -> Result<()> {
-        let context = format!("ask for the free space of {}", path.display());
-        self.space(path).map_err(FsError::io(context))?.check(needed_bytes)
-    }
-}
-
-impl Space {
-    /// Refuses a write that would eat into what is held back.
-    pub(crate) fn check(self, needed_bytes: u64) -> Result<()> {
-        let Self { available_bytes, total_bytes } = self;
-        let reserved_bytes = (total_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES);
-        if available_bytes < needed_bytes.saturating_add(reserved_bytes) {
-            return Err(FsError::Full { needed_bytes, available_bytes, reserved_bytes });
-        }
-        Ok(())
-    }
-
-    /// Tells whether a whole chunk would be refused.
-    pub(crate) fn is_full(self) -> bool {
-        self.check(super::chunks::chunk::CHUNK_BYTES as u64).is_err()
-    }
 }
 
 /// Returns the directory that lists a path.
 pub(crate) fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::simulated::SimulatedDisk;
-    use super::*;
-
-    #[test]
-    fn a_twentieth_of_a_disk_is_held_back_and_never_more_than_a_gibibyte() {
-        for (total_bytes, reserved_bytes) in [(1_000_000, 50_000), (4_000_000_000_000, 1 << 30)] {
-            let disk = SimulatedDisk::default();
-            disk.set_space(Space { available_bytes: reserved_bytes + 10, total_bytes });
-            disk.shared().check_space(Path::new("/"), 10).unwrap();
-            let refused = disk.shared().check_space(Path::new("/"), 11);
-            assert!(matches!(refused, Err(FsError::Full { .. })), "{refused:?}");
-        }
-    }
 }

@@ -62,7 +62,7 @@ impl Log {
         sequence: u64,
     ) -> Result<Self, AppendError> {
         let name = format!("log-{sequence:016x}");
-        let salt = crate::identity::unique_id().as_u64_pair().0;
+        let salt = crate::ids::unique_id().as_u64_pair().0;
         let header = Header { kind: FileKind::Log, salt, sequence };
         let path = directory.join(&name);
         let failed = || FsError::io(format!("create {}", path.display()));
@@ -203,7 +203,7 @@ impl Log {
 mod tests {
     use super::*;
     use crate::fs::disk::Space;
-    use crate::fs::disk::simulated::SimulatedDisk;
+    use crate::fs::simulated_disk::SimulatedDisk;
 
     #[test]
     fn a_full_disk_leaves_room_for_the_log() {

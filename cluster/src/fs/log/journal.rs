@@ -12,6 +12,7 @@ use super::known::{Known, Replay};
 use super::snapshot::{self, decode_frame, numbered};
 use crate::fs::disk::DiskRef;
 use crate::fs::error::{FsError, Result};
+use crate::fs::space;
 use crate::raft::{Ballot, Entry, Group};
 
 /// Where log and snapshots are, in the directory of a node's files.
@@ -89,7 +90,7 @@ impl Journal {
     pub(super) fn wastes_room(&self, snapshot_bytes: impl FnOnce() -> u64) -> bool {
         let is_idle = self.snapshot.is_none() && !self.log.is_empty();
         let space = is_idle.then(|| self.disk.space(&self.directory).ok()).flatten();
-        let Some(space) = space.filter(|space| space.is_full()) else { return false };
+        let Some(space) = space.filter(|space| space::is_full(*space)) else { return false };
         let files = ["snapshot-", "log-"].map(|kind| numbered(&self.disk, &self.directory, kind));
         let files = files.into_iter().flatten().flatten();
         let stored_bytes: u64 = files.filter_map(|(_, path)| self.disk.length(&path).ok()).sum();

@@ -18,7 +18,7 @@ pub(crate) fn write(
     sequence: u64,
     frames: impl Iterator<Item = proto::Frame>,
 ) -> Result<()> {
-    let salt = crate::identity::unique_id().as_u64_pair().0;
+    let salt = crate::ids::unique_id().as_u64_pair().0;
     let header = Header { kind: FileKind::Snapshot, salt, sequence }.encode().to_vec();
     let frames = frames.zip(0..).map(|(frame, number)| {
         let mut bytes = Vec::new();

@@ -16,16 +16,10 @@ use super::snapshot::numbered;
 use crate::fs::config::Config;
 use crate::fs::error::{FsError, Result};
 use crate::raft::{Ballot, Content, Entry, Group, Position, Term};
+use crate::timeline::{TIMELINE_TERMS, timeline_start};
 
-/// The terms of one timeline: an election each second for thirty years.
-const TIMELINE_TERMS: Term = 1_000_000_000;
 /// What the directory of a log that was set aside is called, before the id of the node whose it was.
 const SET_ASIDE: &str = "records-of-";
-
-/// Returns the term with which the last recovery before this one went on; 0 where there was none.
-pub(crate) fn timeline_start(term: Term) -> Term {
-    term - term % TIMELINE_TERMS
-}
 
 /// Tells whether a term is of a later timeline than a node's own. One that has never heard of a term is of none.
 pub(super) fn supersedes(term: Term, own: Term) -> bool {

@@ -6,12 +6,12 @@ use rainstorm_proto::masters as proto;
 use rainstorm_proto::masters::masters_client::MastersClient;
 
 use crate::deadline::Connection;
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::chunks::chunk::ChunkId;
 use crate::fs::chunks::tidy::Catalogue;
 use crate::fs::chunks::wire;
 use crate::fs::error::{FsError, Result};
 use crate::fs::peers::remote;
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::ring::epoch::Epoch;
 use crate::ring::inventory::comparison::{Answer, Summary};
 

@@ -16,13 +16,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
 
 use crate::deadline::Connection;
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::Config;
 use crate::fs::disk::{DiskRef, Space};
 use crate::fs::error::{FsError, Result};
 use crate::fs::log::known::{Known, Replay};
 use crate::fs::log::replica::Peers as LogPeers;
 use crate::fs::peers::{Peers, remote};
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::raft::{Group, Kind, Message, wire};
 
 /// Messages that wait for a connection; more are lost.
@@ -61,7 +61,7 @@ impl Network {
     pub(super) fn note_space(&self, node: Uuid, space: proto::Space) {
         let proto::Space { available_bytes, total_bytes } = space;
         let mut full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
-        match (Space { available_bytes, total_bytes }).check(0) {
+        match crate::fs::space::check(Space { available_bytes, total_bytes }, 0) {
             Ok(()) => full.remove(&node),
             Err(error) => full.insert(node, error),
         };

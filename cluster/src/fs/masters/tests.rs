@@ -19,11 +19,11 @@ use uuid::Uuid;
 
 use super::MastersServer;
 use crate::dial::Caller;
-use crate::exchange::MAX_MESSAGE_BYTES;
 use crate::fs::disk::Space;
-use crate::fs::disk::simulated::{Call, SimulatedDisk};
 use crate::fs::records::record::ChunkRef;
+use crate::fs::simulated_disk::{Call, SimulatedDisk};
 use crate::fs::{ChunksServer, Config, Masters, Sdfs, SdfsStore, StoredLog};
+use crate::limits::MAX_MESSAGE_BYTES;
 use crate::membership::{Event, Health, Member, Membership, NodeId, Role};
 use crate::ring::epoch::Disk;
 use crate::ring::watch::Watch;

@@ -43,7 +43,7 @@ pub(crate) struct RequestId {
 impl RequestId {
     /// Makes the id of a request that is sent only once.
     pub(crate) fn unique() -> Self {
-        Self { uuid: crate::identity::unique_id(), issued_after: None }
+        Self { uuid: crate::ids::unique_id(), issued_after: None }
     }
 }
 

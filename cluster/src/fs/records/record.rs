@@ -67,7 +67,7 @@ impl Record {
     /// Makes a record with a new etag that holds its content itself.
     #[cfg(test)]
     pub(crate) fn inline(content: impl Into<Bytes>) -> Self {
-        let (etag, tail) = (crate::identity::unique_id(), content.into());
+        let (etag, tail) = (crate::ids::unique_id(), content.into());
         Self { etag, size: tail.len() as u64, tail, ..Self::default() }
     }
 }

@@ -11,12 +11,12 @@ use rainstorm_engine::{Epoch, Generation, Result, StageId};
 use super::JobRunner;
 use super::adoption::adopt;
 use super::tables::Tables;
-use crate::fs::timeline_start;
 use crate::job::{
     CheckpointStore, Head, HeldHead, Homes, JobConfig, Manifest, Prepared, RestorePoint, restore,
 };
 use crate::master::attempts::LastAttempt;
 use crate::master::convert::SharedGraph;
+use crate::timeline::timeline_start;
 
 /// With so many splits for each subtask, workers get about the same without cutting any.
 const SPLITS_PER_SUBTASK: usize = 4;

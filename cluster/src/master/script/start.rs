@@ -16,6 +16,7 @@ use crate::master::driver::JobRun;
 use crate::master::events::Stop;
 use crate::master::job::Job;
 use crate::master::job_names;
+use crate::master::plan_script::Replanner;
 use crate::master::scale::{Scalable, Scale};
 
 impl ScriptRun {
@@ -97,12 +98,13 @@ impl ScriptRun {
             (Arc::clone(graph), record.scale)
         } else {
             let graph = self.with_stored_ids(number, &plan.graph, config).await?;
-            let planned = Scale::planned(&self.again, &plan.graph);
+            let planned = self.again.scale_of(&plan.graph);
             // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked for from its default.
             let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);
             (Arc::new(graph), Scale { asked, ..planned })
         };
-        Ok(Scalable { again: Arc::clone(&self.again), number, graph, scale })
+        let (planner, script) = (Arc::clone(&self.scripts.planner), Arc::clone(&self.again));
+        Ok(Scalable { replanner: Arc::new(Replanner { planner, script, number }), graph, scale })
     }
 
     /// Returns the graph with the ids of the checkpoint or savepoint that the job starts from.

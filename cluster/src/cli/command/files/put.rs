@@ -15,7 +15,7 @@ use super::transfer::{Transfer, distinct, needs_recursion};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
 use crate::fs::UPLOADS;
-use crate::identity::unique_id;
+use crate::ids::unique_id;
 
 /// The name that stands for standard input.
 const STDIN: &str = "-";

@@ -94,7 +94,7 @@ impl Keeper {
             tracing::warn!("the masters were recovered or restored: this one decides alone");
         }
         let StoredLog { journal, known: Known { state, saved } } = stored;
-        let (seed, applied) = (crate::identity::unique_id().as_u64_pair().0, saved.base.index);
+        let (seed, applied) = (crate::ids::unique_id().as_u64_pair().0, saved.base.index);
         let timers = Builder::new_current_thread().enable_time().build();
         let mut keeper = Self {
             own: node,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::{Disk, DiskFile, DiskRef, Space, directory_of};
+use super::disk::{Disk, DiskFile, DiskRef, Space, directory_of};
 
 /// The kinds of calls, which are counted and can be held up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
