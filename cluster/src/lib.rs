@@ -1,31 +1,9 @@
-//! What makes Rainstorm a system: master, workers, the exchange between them, SDFS, and the
-//! program that people run.
+//! The `rainstorm` program, and the library interface to a cluster.
+//!
+//! [`cli`] is the command line. [`embedded`] runs a cluster inside the calling process. The other
+//! modules re-export the stable parts of the crates below this one, which are internal otherwise.
 
-mod accept;
 pub mod cli;
-pub mod codec;
-mod deadline;
-mod dial;
-pub mod embedded;
-mod exchange;
-mod format;
-pub mod fs;
-pub mod identity;
-mod ids;
-pub mod job;
-pub mod key;
-mod limits;
-mod listen;
-mod log_search;
-mod log_target;
-mod logs;
-pub mod master;
-pub mod membership;
-mod monitor;
-pub mod node;
-mod raft;
-mod refusals;
-mod ring;
-mod route;
-mod timeline;
-pub mod worker;
+mod compat;
+
+pub use self::compat::{codec, embedded, fs, identity, job, key, master, membership, node, worker};

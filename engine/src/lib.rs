@@ -52,7 +52,6 @@
 
 pub mod batch;
 pub mod batch_query;
-mod blocking;
 mod cancellation;
 mod compat;
 pub mod connector;
@@ -76,7 +75,7 @@ mod work;
 
 pub use crate::compat::{held, views};
 pub use batch::{RowKind, row_kinds};
-pub use blocking::spawn_blocking;
 pub use error::{Error, ErrorKind, Result};
 pub use ids::{Attempt, Epoch, Generation, JobId, OperatorId, StageId};
 pub use opaque::Opaque;
+pub use rainstorm_base::threads::spawn_blocking;

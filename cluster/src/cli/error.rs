@@ -4,12 +4,12 @@ use std::error::Error;
 use std::io;
 use std::process::ExitCode;
 
+use rainstorm_base::data_directory::IdentityError;
+use rainstorm_net::dial::key_trouble;
+use rainstorm_sdfs::FsError;
 use tonic::Status;
 
 use super::execute::complain;
-use crate::dial::key_trouble;
-use crate::fs::FsError;
-use crate::identity::IdentityError;
 
 pub(crate) type Result<T, E = CliError> = std::result::Result<T, E>;
 

@@ -9,6 +9,7 @@ use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use rainstorm_engine::connector::print;
 use rainstorm_engine::escape;
+use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
@@ -23,7 +24,6 @@ use super::output::{Format, Out, Records, RowWriter};
 use super::progress::ProgressLine;
 use super::reach::Reached;
 use super::sql_errors;
-use crate::deadline::Connection;
 
 /// How statements ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_base::time::{Clock as _, SystemClock};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 

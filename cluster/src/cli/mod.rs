@@ -31,7 +31,10 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::time::SystemClock;
+use rainstorm_logs::{Capture, Queue, log_panics};
+use rainstorm_net::key::ClusterKey;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -40,9 +43,6 @@ use tracing_subscriber::{EnvFilter, Layer as _};
 use self::args::{Arguments, Command};
 use self::error::{CliError, Result};
 use self::interrupt::Interrupt;
-use crate::key::ClusterKey;
-use crate::log_target::EVENTS;
-use crate::logs::{Capture, Queue, log_panics};
 
 pub use output::Format;
 

@@ -3,7 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_base::data_directory::{DataDirectory, Owner};
+use rainstorm_base::time::{Clock as _, SystemClock};
+use rainstorm_net::deadline::{Connection, limited};
+use rainstorm_net::dial::{self, Caller};
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::route::{Route, leader_of};
+use rainstorm_node::embedded::{self, Cluster};
 use rainstorm_proto::client::ListAdminStatesRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::masters::DescribeRequest;
@@ -16,12 +22,6 @@ use tonic::Code;
 use super::Context;
 use super::args::{MemoryLimit, Target};
 use super::error::{CliError, Result, breaks_off};
-use crate::deadline::{Connection, limited};
-use crate::dial::{self, Caller};
-use crate::embedded::{self, Cluster};
-use crate::identity::{DataDirectory, Owner};
-use crate::limits::MAX_MESSAGE_BYTES;
-use crate::route::{Route, leader_of};
 
 /// How often a master that leads is looked for, beside the node that was named.
 const LEADER_TRIES: usize = 20;

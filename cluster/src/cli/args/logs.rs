@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::PossibleValue;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
+use rainstorm_logs::{Level, LineFormat, LogFiles};
+use rainstorm_node::LogConfig;
 use rainstorm_planner::settings::parse_memory;
 
 use super::{Target, duration};
-use crate::logs::{Level, LineFormat, LogFiles};
-use crate::node::LogConfig;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -70,7 +70,7 @@ pub(crate) struct Logs {
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) node: Vec<String>,
     /// Only lines that are as grave as this or graver
-    #[arg(long, value_enum, ignore_case = true)]
+    #[arg(long, ignore_case = true, value_parser = level())]
     pub(crate) level: Option<Level>,
     /// Only what is about this job
     #[arg(long, value_name = "JOB")]
@@ -147,18 +147,10 @@ fn size(text: &str) -> Result<u64, String> {
     parse_memory(text).ok_or_else(|| "expected a size such as '500 mb'".to_owned())
 }
 
-impl ValueEnum for Level {
-    fn value_variants<'a>() -> &'a [Self] {
-        &Self::ALL
-    }
-
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        Some(PossibleValue::new(match self {
-            Self::Error => "error",
-            Self::Warn => "warn",
-            Self::Info => "info",
-            Self::Debug => "debug",
-            Self::Trace => "trace",
-        }))
-    }
+/// Parses a log level, in any case.
+fn level() -> impl TypedValueParser<Value = Level> {
+    PossibleValuesParser::new(["error", "warn", "info", "debug", "trace"]).try_map(|name| {
+        let mut levels = Level::ALL.into_iter();
+        levels.find(|level| level.name().eq_ignore_ascii_case(&name)).ok_or("unknown level")
+    })
 }

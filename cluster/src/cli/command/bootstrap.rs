@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rainstorm_engine::time::SystemClock;
+use rainstorm_base::data_directory::DataDirectory;
+use rainstorm_base::time::SystemClock;
+use rainstorm_node::found_cluster;
+use rainstorm_raft::Position;
+use rainstorm_sdfs::{Backup, Config, FsError, Sdfs, StoredLog};
 
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
-use crate::fs::{Backup, Config, FsError, Sdfs, StoredLog};
-use crate::identity::DataDirectory;
-use crate::node::found_cluster;
-use crate::raft::Position;
 
 /// Makes a cluster's id, its log with one voter, and its first epoch.
 pub(crate) async fn init(path: &Path) -> Result<()> {

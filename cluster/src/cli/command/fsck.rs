@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use object_store::path::Path;
 use rainstorm_proto::chunks::HeldChunk;
+use rainstorm_sdfs::RemoteStore;
 
 use super::ring::{Known, whole};
 use crate::cli::Context;
@@ -12,7 +13,6 @@ use crate::cli::args::FsTarget;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::progress::Meter;
-use crate::fs::RemoteStore;
 
 /// Chunks that are read at a time, on all nodes.
 const CHUNKS_TOGETHER: usize = 256;

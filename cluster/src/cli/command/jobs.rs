@@ -9,6 +9,7 @@ use arrow::array::{
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use arrow::error::ArrowError;
+use rainstorm_master::registry::late_rows::explain;
 use rainstorm_proto::client::{
     CancelJobRequest, Checkpoint, Job, ListJobsRequest, RemoveJobsRequest, RemoveSavepointRequest,
     SavepointRequest,
@@ -24,7 +25,6 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_running;
-use crate::master::late_rows::explain;
 
 /// Lists jobs, newest first, tells more of one, or removes what is kept of one.
 pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_engine::memory::default_process_limit;
+use rainstorm_node::process as node;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Stdout};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
@@ -19,7 +20,6 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
-use crate::node;
 
 /// How long a worker may take to end before it is killed: its tasks are cancelled by then, and what
 /// was acknowledged is on disk.

@@ -8,12 +8,18 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
 use arrow::error::ArrowError;
 use bytes::Bytes;
-use rainstorm_engine::time::{Clock as _, ClockRef, SystemClock};
+use rainstorm_base::time::{Clock as _, ClockRef, SystemClock};
+use rainstorm_membership::find_cluster;
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::Caller;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{
     AddRequest, DescribeReply, DescribeRequest, HandOverRequest, MasterStatus, RemoveRequest,
 };
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_raft::wire;
+use rainstorm_sdfs::Backup;
 use tonic::{Code, Status};
 use uuid::Uuid;
 
@@ -24,12 +30,6 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_leader;
-use crate::deadline::Connection;
-use crate::dial::Caller;
-use crate::fs::Backup;
-use crate::limits::MAX_MESSAGE_BYTES;
-use crate::membership::find_cluster;
-use crate::raft::wire;
 
 /// How long a change of the masters may have to wait, for another one or for a learner to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_mins(1);

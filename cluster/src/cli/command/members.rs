@@ -7,18 +7,18 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
 use arrow::error::ArrowError;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_base::time::{Clock as _, SystemClock};
+use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::{DrainMemberRequest, MaintainMemberRequest};
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
+use rainstorm_sql::show::members::table_of_members;
 
 use crate::cli::Context;
 use crate::cli::args::{Drain, Maintenance, Members};
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Format, show_batch, write_pages, write_results, write_screen};
 use crate::cli::reach::{add_admin_states, reach_any, reach_running};
-use crate::deadline::Connection;
-use crate::master::members_table::table_of_members;
 
 /// Time between two looks at the list while it is watched.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);

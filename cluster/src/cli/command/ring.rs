@@ -7,7 +7,10 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray, UInt64Array};
 use arrow::error::ArrowError;
 use bytes::Bytes;
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_base::disk::Space;
+use rainstorm_base::time::{Clock as _, SystemClock};
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::{self, Caller};
 use rainstorm_proto::chunks::chunks_client::ChunksClient;
 use rainstorm_proto::chunks::{
     ConfirmRequest, DescribeReply, DescribeRequest, DismissRequest, FindRequest, HeldChunk,
@@ -15,6 +18,9 @@ use rainstorm_proto::chunks::{
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{DecommissionRequest, EpochRequest, LocateRequest};
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_sdfs::ring::epoch::{Epoch, State};
+use rainstorm_sdfs::ring::placement::Placement;
+use rainstorm_sdfs::{ChunkId, epoch_from_wire};
 use uuid::Uuid;
 
 use crate::cli::Context;
@@ -24,12 +30,6 @@ use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages};
 use crate::cli::progress::Meter;
 use crate::cli::reach::reach_leader;
-use crate::deadline::Connection;
-use crate::dial::{self, Caller};
-use crate::fs::disk::Space;
-use crate::fs::{ChunkId, epoch_from_wire};
-use crate::ring::epoch::{Epoch, State};
-use crate::ring::placement::Placement;
 
 /// How long a node may take to say what it has.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -326,7 +326,7 @@ async fn name_obstacles(known: &Known, leaving: Uuid) {
         let reason = match known.stock(*node).await {
             None => "does not answer",
             Some(DescribeReply { available_bytes, total_bytes, .. })
-                if crate::fs::is_full(Space { available_bytes, total_bytes }) =>
+                if rainstorm_sdfs::is_full(Space { available_bytes, total_bytes }) =>
             {
                 "has a full disk"
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use rainstorm_jobs::record::submitted::request as submitted_request;
 use rainstorm_proto::client::ExecuteRequest;
 
 use super::files::open;
@@ -11,7 +12,6 @@ use crate::cli::args::{FsTarget, Target};
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::write_results;
-use crate::master::submitted_request;
 
 /// Prints the SQL of a submitted script, and on standard error what else it was submitted with.
 pub(super) async fn show_script(name: &str, target: &Target, context: &Context) -> Result<()> {

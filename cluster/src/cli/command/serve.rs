@@ -4,6 +4,9 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use rainstorm_base::data_directory::IdentityError;
+use rainstorm_net::key::ClusterKey;
+use rainstorm_node::{Node, StartError, process as node};
 use tokio::sync::oneshot;
 
 use crate::cli::Context;
@@ -13,9 +16,6 @@ use crate::cli::execute::complain;
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
 use crate::cli::reach::check_address;
-use crate::identity::IdentityError;
-use crate::key::ClusterKey;
-use crate::node::{self, Node, StartError};
 
 /// Serves as a master until it is asked to stop.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {

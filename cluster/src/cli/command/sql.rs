@@ -35,7 +35,7 @@ pub(crate) fn sql(sql: Sql, context: &Context) -> Result<()> {
 
 /// Makes a request in a new session on the shared catalog; its text is still to be set.
 pub(crate) fn session_request(sql: &Sql) -> Result<ExecuteRequest> {
-    let session = crate::ids::unique_id().simple().to_string();
+    let session = rainstorm_base::ids::unique_id().simple().to_string();
     Ok(ExecuteRequest {
         session,
         restore: sql.start.restore(),

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use rainstorm_engine::time::{Clock as _, SystemClock, TimestampMs};
+use rainstorm_base::time::{Clock as _, SystemClock, TimestampMs};
+use rainstorm_master::registry::late_rows::explain;
+use rainstorm_master::summary::{by_stage, percent, short, total_ns};
 use rainstorm_proto::client::{Job, ListJobsRequest};
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
@@ -13,8 +15,6 @@ use crate::cli::args::Jobs;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_screen;
 use crate::cli::reach::reach_running;
-use crate::master::late_rows::explain;
-use crate::monitor::summary::{by_stage, percent, short, total_ns};
 
 /// Time between two screens.
 const INTERVAL: Duration = Duration::from_secs(1);

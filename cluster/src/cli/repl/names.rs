@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io::Cursor;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::deadline::Connection;
 use arrow::ipc::reader::StreamReader;
 use arrow::util::display::array_value_to_string;
+use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;

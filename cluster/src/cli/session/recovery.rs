@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_proto::session::{
     CloseSessionRequest, GetSessionRequest, OpenSessionReply, OpenSessionRequest, SessionState,
 };

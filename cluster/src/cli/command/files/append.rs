@@ -4,13 +4,13 @@ use std::path::Path as LocalPath;
 
 use bytes::{BufMut as _, BytesMut};
 use object_store::path::Path;
+use rainstorm_sdfs::APPEND_BYTES;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::Files;
 use super::guard::check_writes;
 use super::paths::check_places;
 use crate::cli::error::{CliError, Result};
-use crate::fs::APPEND_BYTES;
 
 /// Appends a local file, or standard input as it comes. Each append ends with a line unless that is too long for one.
 pub(super) async fn append(

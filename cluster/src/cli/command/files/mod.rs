@@ -21,8 +21,10 @@ use bytes::Bytes;
 use futures::stream::TryStreamExt;
 use object_store::path::Path;
 use object_store::{GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt};
+use rainstorm_base::data_directory::DataDirectory;
+use rainstorm_base::time::SystemClock;
 use rainstorm_engine::escape;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_sdfs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 
 use self::get::get;
 use self::paths::{Entry, entry, expand, file, parse};
@@ -37,8 +39,6 @@ use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Stdout, write_text};
 use crate::cli::reach::{not_running, owner, route};
-use crate::fs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
-use crate::identity::DataDirectory;
 
 /// Looks into the cluster's files and copies to and from them.
 pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {

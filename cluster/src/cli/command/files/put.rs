@@ -6,6 +6,8 @@ use futures::TryFutureExt as _;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
+use rainstorm_base::ids::unique_id;
+use rainstorm_sdfs::UPLOADS;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::each;
@@ -14,8 +16,6 @@ use super::paths::{check_places, child, is_directory, parse};
 use super::transfer::{Transfer, distinct, needs_recursion};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
-use crate::fs::UPLOADS;
-use crate::ids::unique_id;
 
 /// The name that stands for standard input.
 const STDIN: &str = "-";

@@ -5,12 +5,12 @@ use std::ops::Range;
 use futures::stream::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _};
+use rainstorm_sdfs::RemoteStore;
 
 use super::paths::{Entry, entry, file};
 use super::show_content;
 use crate::cli::error::Result;
 use crate::cli::execute::complain;
-use crate::fs::RemoteStore;
 
 /// How much is read at a time in the search for the beginning of a line.
 const BLOCK_BYTES: u64 = 64 << 10;

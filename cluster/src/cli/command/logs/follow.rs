@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rainstorm_engine::time::{Clock as _, SystemClock};
+use rainstorm_base::time::{Clock as _, SystemClock};
+use rainstorm_logs::Found;
+use rainstorm_logs::distributed::{Answer, Source, Sources, is_gone};
 use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use super::Screen;
 use crate::cli::error::Result;
-use crate::log_search::{Answer, Source, Sources, is_gone};
-use crate::logs::Found;
 
 /// Time between two looks at which nodes there are.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

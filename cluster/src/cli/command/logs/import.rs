@@ -3,7 +3,11 @@
 use std::path::Path;
 
 use prost::Message as _;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_base::time::SystemClock;
+use rainstorm_logs::distributed::{is_gone, record_to_wire};
+use rainstorm_logs::{LineBuffer, LineFormat};
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::{Caller, connection};
 use rainstorm_proto::logs::Lines;
 use rainstorm_proto::logs::logs_client::LogsClient;
 use rainstorm_proto::membership::MemberStatus;
@@ -15,10 +19,6 @@ use crate::cli::args::{Import, Target};
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::reach::{owner, reach_or_start};
-use crate::deadline::Connection;
-use crate::dial::{Caller, connection};
-use crate::log_search::{is_gone, record_to_wire};
-use crate::logs::{LineBuffer, LineFormat};
 
 /// Bytes that are read at once.
 const BLOCK_BYTES: usize = 64 << 10;

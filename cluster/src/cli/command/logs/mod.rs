@@ -9,9 +9,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use object_store::ObjectStore;
-use rainstorm_engine::time::SystemClock;
+use rainstorm_base::data_directory::FILES_DIRECTORY;
+use rainstorm_base::time::SystemClock;
+use rainstorm_logs as logs;
+use rainstorm_logs::distributed::{Begun, Merge, Merged, Sources, check, is_gone, level_to_wire};
+use rainstorm_logs::{AtRest, Found};
+use rainstorm_net::dial::Caller;
 use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
+use rainstorm_sdfs::RemoteStore;
 
 use self::follow::Following;
 use self::show::Shown;
@@ -22,11 +28,6 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::{output_closed, write_results};
 use crate::cli::reach::{owner, reach_any, route};
-use crate::dial::Caller;
-use crate::fs::RemoteStore;
-use crate::identity::FILES_DIRECTORY;
-use crate::log_search::{Begun, Merge, Merged, Sources, check, is_gone, level_to_wire};
-use crate::logs::{self, AtRest, Found};
 
 /// Lines that are shown before those that are followed.
 const LINES_BEFORE: u64 = 10;

@@ -2,10 +2,10 @@
 
 use chrono::DateTime;
 use rainstorm_engine::escape;
+use rainstorm_logs::{Found, Record};
 use serde_json::Value;
 
 use crate::cli::args::LogFormat;
-use crate::logs::{Found, Record};
 
 /// Fields that are beside the message, and not among the others.
 const OF_TASKS: [&str; 4] = ["job_id", "operator", "subtask", "attempt"];
@@ -99,8 +99,9 @@ fn push_plain(text: &str, out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_logs::{Level, Text};
+
     use super::*;
-    use crate::logs::{Level, Text};
 
     fn shown(format: LogFormat, fields: &[&str]) -> String {
         let mut text =

@@ -1,0 +1,124 @@
+//! The one checkpoint that is being taken.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rainstorm_base::time::Instant;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::state::Counts;
+use rainstorm_engine::{Attempt, Epoch, Generation};
+
+use crate::manifest::{Ancestor, CheckpointRef, FORMAT, Manifest, OperatorKey, SourceState};
+use crate::message::{Kept, WorkerId, WorkerSnapshot};
+use crate::outline::Outline;
+use crate::restore;
+
+/// A checkpoint from its barriers to the commit of its sinks.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    pub(crate) epoch: Epoch,
+    /// Whether all tasks had finished before it.
+    pub(crate) last: bool,
+    pub(crate) kept: Kept,
+    pub(crate) triggered_at: Instant,
+    missing: BTreeSet<WorkerId>,
+    snapshots: BTreeMap<WorkerId, WorkerSnapshot>,
+    /// What the generation had counted by it, once every worker has answered.
+    pub(crate) counts: Counts,
+    /// Once every worker has answered.
+    pub(crate) manifest: Option<Arc<Manifest>>,
+}
+
+impl Pending {
+    pub(crate) fn new(
+        epoch: Epoch,
+        last: bool,
+        kept: Kept,
+        triggered_at: Instant,
+        workers: impl Iterator<Item = WorkerId>,
+        counts: Counts,
+    ) -> Self {
+        Self {
+            epoch,
+            last,
+            kept,
+            triggered_at,
+            missing: workers.collect(),
+            snapshots: BTreeMap::new(),
+            counts,
+            manifest: None,
+        }
+    }
+
+    /// Takes a worker's answer, and tells whether it was the last one that was missing. Answers
+    /// that are repeated are left out.
+    pub(crate) fn acknowledge(&mut self, worker: &WorkerId, snapshot: WorkerSnapshot) -> bool {
+        if !self.missing.remove(worker) {
+            return false;
+        }
+        self.counts += snapshot.counts;
+        self.snapshots.insert(worker.clone(), snapshot);
+        self.missing.is_empty()
+    }
+
+    /// Puts the workers' answers together, without the committables that checkpoint `committed` covers.
+    pub(crate) fn complete(
+        &mut self,
+        committed: Epoch,
+        graph: &JobGraph,
+        query: &Arc<Outline>,
+        generation: Generation,
+        attempt: Attempt,
+        ancestors: &[Ancestor],
+    ) -> Arc<Manifest> {
+        let mut sources: BTreeMap<_, _> = restore::sources(graph)
+            .map(|source| {
+                let state = SourceState { table: source.table.clone(), splits: Vec::new() };
+                (OperatorKey(source.id), state)
+            })
+            .collect();
+        let mut sinks: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let (mut state, mut reserved) = (Vec::new(), Vec::new());
+        for snapshot in std::mem::take(&mut self.snapshots).into_values() {
+            state.extend(snapshot.state);
+            reserved.extend(snapshot.reserved);
+            for (source, splits) in snapshot.splits {
+                if let Some(known) = sources.get_mut(&OperatorKey(source)) {
+                    known.splits.extend(splits);
+                }
+            }
+            for (sink, committables) in snapshot.committables {
+                let new = committables.into_iter().filter(|(epoch, _)| *epoch > committed);
+                sinks.entry(OperatorKey(sink)).or_default().extend(new.map(|(_, made)| made.0));
+            }
+        }
+        for source in sources.values_mut() {
+            source.splits.sort_by(|a, b| a.split.id.cmp(&b.split.id));
+        }
+        sinks.retain(|_, committables| !committables.is_empty());
+        let manifest = Arc::new(Manifest {
+            format: FORMAT,
+            checkpoint: CheckpointRef {
+                generation: generation.0,
+                attempt: attempt.0,
+                epoch: self.epoch.0,
+                last: self.last,
+            },
+            ancestors: ancestors.to_vec(),
+            key_groups: graph.settings.key_groups,
+            operators: restore::stateful(graph)
+                .map(|(id, name)| (OperatorKey(id), name.to_owned()))
+                .collect(),
+            state,
+            reserved,
+            sources,
+            sinks,
+            tables: restore::tables(graph)
+                .map(|sink| (OperatorKey(sink.id), sink.table.clone()))
+                .collect(),
+            query: Some(Arc::clone(query)),
+        });
+        self.manifest = Some(Arc::clone(&manifest));
+        manifest
+    }
+}

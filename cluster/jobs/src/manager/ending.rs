@@ -1,0 +1,146 @@
+//! How an attempt ends: with the job, or with another attempt.
+
+use rainstorm_base::time::Instant;
+use rainstorm_engine::{Attempt, ErrorKind};
+
+use super::{Effect, Failure, JobManager, JobState, Member, PlannedGraph, Prepared, Storing};
+
+/// How often a job without checkpoints is deployed before it fails.
+const DEPLOYMENTS_MAX: u32 = 5;
+
+impl JobManager {
+    pub(super) fn finish(&mut self, effects: &mut Vec<Effect>) {
+        for worker in self.members.keys() {
+            effects.push(Effect::Release(worker.clone(), self.generation, self.attempt));
+        }
+        self.failure = None;
+        self.enter(JobState::Finished, effects);
+    }
+
+    /// Ends the attempt and, where that is no use, the job.
+    pub(super) fn fail(&mut self, now: Instant, failure: Failure, effects: &mut Vec<Effect>) {
+        match self.state {
+            // The first failure explains the others, and being stopped explains what follows from it.
+            JobState::Restarting | JobState::Cancelling => self.settle(effects),
+            _ if (self.config.durable || self.may_redeploy(&failure)) && self.start.is_some() => {
+                self.stop_tasks(now, effects);
+                self.pause(now, failure, effects);
+            }
+            _ => self.end(now, failure, effects),
+        }
+    }
+
+    /// Tells whether a job without checkpoints may be deployed again. It may have been placed on a worker whose
+    /// death was not known yet, and before its tasks start no row has reached its client.
+    fn may_redeploy(&self, failure: &Failure) -> bool {
+        self.state == JobState::Scheduling
+            && failure.kind == ErrorKind::Unavailable
+            && self.attempt.0 < DEPLOYMENTS_MAX
+    }
+
+    /// Begins another attempt at once, from the checkpoint that has just been taken.
+    pub(super) fn move_tasks(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.state != JobState::Running {
+            return;
+        }
+        self.stop_tasks(now, effects);
+        self.restart_at = now;
+        let why = match &self.next_graph {
+            Some(_) => "the number of its tasks changes",
+            None => "a worker of it leaves",
+        };
+        self.failure = Some(Failure::new(ErrorKind::Unavailable, why));
+        self.enter(JobState::Restarting, effects);
+    }
+
+    /// Waits for another attempt, or ends the job where there is to be none.
+    pub(super) fn pause(&mut self, now: Instant, failure: Failure, effects: &mut Vec<Effect>) {
+        let Some(pause) = self.restarts.after(now, &failure) else {
+            return self.end(now, failure, effects);
+        };
+        self.restart_at = now + pause;
+        self.failure = Some(failure);
+        self.enter(JobState::Restarting, effects);
+    }
+
+    pub(super) fn end(&mut self, now: Instant, failure: Failure, effects: &mut Vec<Effect>) {
+        self.failure = Some(failure);
+        self.stop(now, effects);
+    }
+
+    /// Stops the job.
+    pub(super) fn stop(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.state == JobState::Cancelling {
+            return;
+        }
+        self.stop_tasks(now, effects);
+        self.enter(JobState::Cancelling, effects);
+        self.settle(effects);
+    }
+
+    /// Stops all tasks. What is decided about a checkpoint is carried out, one that is not is
+    /// given up.
+    fn stop_tasks(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        for (worker, member) in &mut self.members {
+            if std::mem::replace(member, Member::Stopping) != Member::Stopping {
+                // The worker performs this after a deployment that is still under way.
+                effects.push(Effect::Stop(worker.clone(), self.generation, self.attempt));
+            }
+        }
+        if self.storing.is_none() {
+            self.checkpoint = None;
+        }
+        self.prepared = None;
+        self.deadline = Some(now + self.config.cancel_timeout);
+    }
+
+    /// Returns when the next attempt is due: once nothing of the last one is left.
+    pub(super) fn next_restart(&self) -> Option<Instant> {
+        let is_over = self.members.is_empty() && self.storing.is_none();
+        (self.state == JobState::Restarting && is_over).then_some(self.restart_at)
+    }
+
+    /// Begins another attempt, once it is known whether `head` names the last checkpoint.
+    pub(super) fn restart(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        // A client does not wait indefinitely for a worker.
+        self.deadline = (!self.config.durable).then(|| now + self.config.scheduling_timeout);
+        self.checkpoint = self.unsettled.take();
+        if let Some(pending) = &self.checkpoint
+            && let Some(manifest) = &pending.manifest
+        {
+            self.storing = Some(Storing::SwingingHead);
+            effects.push(Effect::SwingHead(manifest.checkpoint, pending.kept));
+            return;
+        }
+        let Some(start) = &self.start else { return };
+        let prepared = Prepared {
+            restored: start.restored.clone(),
+            splits: start.splits.clone(),
+            ..Prepared::default()
+        };
+        self.counts = start.counts;
+        self.attempt = Attempt(self.attempt.0 + 1);
+        self.placement.clear();
+        self.unfinished.clear();
+        self.satisfied.clear();
+        self.ended.clear();
+        // Without a checkpoint it starts as it was, and moves at the first one.
+        let graph = self.next_graph.take_if(|_| prepared.restored.is_some());
+        if let Some(PlannedGraph(graph)) = graph {
+            self.graph = graph;
+        }
+        self.moves = self.next_graph.is_some();
+        let restores = prepared.restored.is_some();
+        self.enter(if restores { JobState::Restoring } else { JobState::Scheduling }, effects);
+        self.begin(now, prepared, effects);
+    }
+
+    /// Ends the job once it is being stopped and nothing is under way.
+    pub(super) fn settle(&mut self, effects: &mut Vec<Effect>) {
+        let settled = self.members.is_empty() && self.storing.is_none();
+        if settled && self.state == JobState::Cancelling {
+            let failed = self.failure.is_some();
+            self.enter(if failed { JobState::Failed } else { JobState::Cancelled }, effects);
+        }
+    }
+}

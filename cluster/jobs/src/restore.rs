@@ -1,0 +1,336 @@
+//! What each subtask begins with: the splits of its source and the state of a checkpoint.
+
+use std::collections::BTreeMap;
+
+use object_store::ObjectStore;
+use object_store::path::Path;
+use rainstorm_engine::connector::SplitState;
+use rainstorm_engine::graph::{JobGraph, SinkSpec, SinkTarget, SourceSpec};
+use rainstorm_engine::task::TaskId;
+use rainstorm_engine::{Error, OperatorId, Result, StageId};
+
+use crate::manifest::{Head, Manifest, OperatorKey};
+use crate::message::{Homes, WorkerId};
+use crate::outline::{self, Outline, Start};
+use crate::store::read_manifest;
+
+/// Deals the splits of each source out over its subtasks, whatever their number was when a
+/// checkpoint was taken. Open and finished splits are dealt apart, so that no subtask gets only
+/// finished ones while others have several open ones. In each round a subtask gets one, if possible one that lies
+/// on its worker: locality costs neither balance nor the order of files.
+pub(crate) fn deal_splits(
+    graph: &JobGraph,
+    by_stage: &BTreeMap<StageId, Vec<SplitState>>,
+    placement: &BTreeMap<TaskId, WorkerId>,
+    homes: &Homes,
+) -> BTreeMap<TaskId, Vec<SplitState>> {
+    let mut dealt = BTreeMap::new();
+    for stage in graph.stages.iter().filter(|stage| stage.source.is_some()) {
+        let splits = by_stage.get(&stage.id).map_or(&[][..], Vec::as_slice);
+        let mut subtasks = vec![Vec::new(); stage.parallelism];
+        for finished in [false, true] {
+            let mut free = Vec::new();
+            for state in splits.iter().filter(|split| split.finished == finished) {
+                if free.is_empty() {
+                    free.extend(0..stage.parallelism);
+                }
+                let worker = |subtask| &placement[&TaskId { stage: stage.id, subtask }];
+                let home = homes
+                    .get(&state.split.id)
+                    .and_then(|homes| free.iter().position(|it| homes.contains(worker(*it))));
+                subtasks[free.remove(home.unwrap_or(0))].push(state.clone());
+            }
+        }
+        for (subtask, splits) in subtasks.into_iter().enumerate() {
+            dealt.insert(TaskId { stage: stage.id, subtask }, splits);
+        }
+    }
+    dealt
+}
+
+/// Returns the splits of a checkpoint by the stage that reads them now.
+pub(crate) fn restored_splits(
+    graph: &JobGraph,
+    manifest: &Manifest,
+) -> BTreeMap<StageId, Vec<SplitState>> {
+    let mut by_stage = BTreeMap::new();
+    for stage in &graph.stages {
+        if let Some(source) = &stage.source
+            && let Some(state) = manifest.sources.get(&OperatorKey(source.id))
+        {
+            by_stage.insert(stage.id, state.splits.clone());
+        }
+    }
+    by_stage
+}
+
+/// Gives the parts of a graph the ids under which a checkpoint holds their state. The job keeps these ids from then on,
+/// since state files and commit logs name them.
+pub fn with_stored_ids(graph: &JobGraph, manifest: &Manifest) -> JobGraph {
+    graph.clone().with_ids(&outline::stored_ids(graph, manifest))
+}
+
+/// Checks that a graph [with stored ids](with_stored_ids) can start from a checkpoint of `head`: the query has no
+/// incompatible change, the key groups are the same, and what was published since can be rolled back.
+///
+/// # Errors
+/// `Restore`, naming everything that does not match.
+pub fn check(graph: &JobGraph, head: &Head, manifest: &Manifest) -> Result<()> {
+    let failed = |reason: String| {
+        Err(Error::Restore { what: format!("checkpoint {}", manifest.checkpoint.epoch), reason })
+    };
+    check_not_taken_back(graph, head, manifest.checkpoint.epoch)?;
+    let ended = head.checkpoints.last().is_some_and(|checkpoint| checkpoint.last);
+    if ended
+        && !manifest.checkpoint.last
+        && let Some(table) = overwritten(graph).next()
+    {
+        return failed(format!("the job has ended and replaced table '{table}' since"));
+    }
+    check_query(graph, manifest, Start::OwnCheckpoint).or_else(failed)
+}
+
+/// Checks that the tables of a job still have what it had written at a savepoint of its own.
+///
+/// # Errors
+/// `Restore`.
+pub fn check_not_taken_back(graph: &JobGraph, head: &Head, epoch: u64) -> Result<()> {
+    let Some(sink) = tables(graph).next().filter(|_| head.taken_back.contains(&epoch)) else {
+        return Ok(());
+    };
+    let reason = format!(
+        "the job has gone back to an earlier one since, and table '{}' lacks the rows between them; \
+         only a job of another name can start from it",
+        sink.table
+    );
+    Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
+}
+
+/// Checks that a job may start from its own savepoint although its INSERTs changed, so that nothing can be rolled back.
+///
+/// # Errors
+/// `Restore` if rows that it has written since the savepoint would be written again.
+pub fn check_nothing_repeats(graph: &JobGraph, head: &Head, saved: &Manifest) -> Result<()> {
+    let epoch = saved.checkpoint.epoch;
+    let table = outline::shared_table(&Outline::of(graph), saved);
+    let Some(table) = table.filter(|_| head.last_epoch > epoch) else { return Ok(()) };
+    let reason = format!(
+        "an INSERT or a branch of a UNION was added, removed or moved, so the rows written to {table} since \
+         the savepoint cannot be rolled back and would be written again. Undo the change, write to another \
+         table, or start from the beginning with --fresh"
+    );
+    Err(Error::Restore { what: format!("savepoint {epoch}"), reason })
+}
+
+/// Reads a savepoint of any job.
+///
+/// # Errors
+/// `Restore` if there is none, `Storage`.
+pub async fn read_savepoint(store: &dyn ObjectStore, path: &str) -> Result<Manifest> {
+    read_manifest(store, &Path::from(path)).await?.ok_or_else(|| Error::Restore {
+        what: format!("savepoint {path}"),
+        reason: "there is none".to_owned(),
+    })
+}
+
+/// Checks that a graph [with stored ids](with_stored_ids) can start from the savepoint at `path`, and returns what it starts
+/// with. The savepoint's own job publishes what its sinks had staged.
+///
+/// # Errors
+/// `Restore`.
+pub fn savepoint(graph: &JobGraph, path: &str, manifest: Manifest) -> Result<Manifest> {
+    let failed = |reason| Error::Restore { what: format!("savepoint {path}"), reason };
+    if let Some(table) = overwritten(graph).next() {
+        return Err(failed(format!(
+            "INSERT OVERWRITE of '{table}' goes on only under its name, by --restore with the savepoint's number"
+        )));
+    }
+    check_query(graph, &manifest, Start::Savepoint).map_err(failed)?;
+    Ok(Manifest { sinks: BTreeMap::new(), ancestors: Vec::new(), ..manifest })
+}
+
+/// Returns the tables that INSERT OVERWRITE replaces.
+fn overwritten(graph: &JobGraph) -> impl Iterator<Item = &str> {
+    let overwrites =
+        |sink: &SinkSpec| matches!(sink.target, SinkTarget::Connector { overwrite: true, .. });
+    tables(graph).filter(move |sink| overwrites(sink)).map(|sink| sink.table.as_str())
+}
+
+/// Names every incompatible change of the query, and the remedies.
+fn check_query(graph: &JobGraph, manifest: &Manifest, start: Start) -> Result<(), String> {
+    let mut changes = outline::incompatible_changes(&Outline::of(graph), manifest, start);
+    if graph.settings.key_groups != manifest.key_groups {
+        changes.push(format!(
+            "pipeline.max-parallelism is {}, the checkpoint's state is divided by {}",
+            graph.settings.key_groups, manifest.key_groups
+        ));
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "it does not fit the query: {}. Undo the change, or start from the beginning with --fresh",
+        changes.join("; ")
+    ))
+}
+
+/// Returns the sinks.
+pub(crate) fn tables(graph: &JobGraph) -> impl Iterator<Item = &SinkSpec> {
+    graph.stages.iter().filter_map(|stage| stage.sink.as_ref())
+}
+
+/// Returns the operators that keep state, with what they do.
+pub(crate) fn stateful(graph: &JobGraph) -> impl Iterator<Item = (OperatorId, &'static str)> {
+    graph
+        .stages
+        .iter()
+        .flat_map(|stage| &stage.chain)
+        .filter(|node| node.spec.facts().state.is_some())
+        .map(|node| (node.id, node.spec.facts().name))
+}
+
+/// Returns the sources.
+pub(crate) fn sources(graph: &JobGraph) -> impl Iterator<Item = &SourceSpec> {
+    graph.stages.iter().filter_map(|stage| stage.source.as_ref())
+}
+
+#[cfg(test)]
+mod tests {
+    use rainstorm_engine::connector::Split;
+
+    use super::*;
+    use crate::manifest::{CheckpointRef, FORMAT, HEAD_FORMAT, SourceState};
+    use crate::simulation::graph as simulated_graph;
+
+    fn split(id: &str, finished: bool) -> SplitState {
+        let split = Split { id: id.into(), position: String::new() };
+        SplitState { split, watermark: 0, finished }
+    }
+
+    fn manifest(operators: &[(u64, &str)], sources: &[(u64, &str)]) -> Manifest {
+        let key = |id: &u64| OperatorKey(OperatorId(*id));
+        let source = |(id, table): &(u64, &str)| {
+            (key(id), SourceState { table: (*table).into(), splits: vec![split("a", false)] })
+        };
+        Manifest {
+            format: FORMAT,
+            checkpoint: CheckpointRef { generation: 1, attempt: 1, epoch: 4, last: false },
+            ancestors: vec![],
+            key_groups: 256,
+            operators: operators.iter().map(|(id, name)| (key(id), (*name).into())).collect(),
+            reserved: Vec::new(),
+            state: vec![],
+            sources: sources.iter().map(source).collect(),
+            sinks: BTreeMap::new(),
+            tables: BTreeMap::new(),
+            query: None,
+        }
+    }
+
+    #[test]
+    fn open_splits_are_spread_apart_from_finished_ones() {
+        let graph = simulated_graph::graph(2);
+        let splits = ["a", "b", "c", "d"].map(|id| split(id, id == "a" || id == "c"));
+        let dealt = deal_splits(
+            &graph,
+            &[(StageId(0), splits.to_vec())].into(),
+            &BTreeMap::new(),
+            &Homes::new(),
+        );
+        let names: Vec<Vec<_>> = dealt
+            .values()
+            .map(|splits| splits.iter().map(|state| state.split.id.as_str()).collect())
+            .collect();
+        assert_eq!(names, [["b", "a"], ["d", "c"]]);
+    }
+
+    #[test]
+    fn everything_that_does_not_fit_is_named() {
+        let graph = simulated_graph::graph(1);
+        assert_eq!(check(&graph, &manifest(&[], &[(1, "numbers")])), Ok(()));
+        let error = check(&graph, &manifest(&[(9, "WindowJoin")], &[(2, "old")]));
+        assert_eq!(
+            error.expect_err("does not fit"),
+            "restore checkpoint 4: it does not fit the query: \
+             the name, the WHERE condition or the input of table 'numbers' changed; \
+             a WindowJoin was removed, and its state would be lost. \
+             Undo the change, or start from the beginning with --fresh"
+        );
+    }
+
+    #[test]
+    fn a_job_goes_on_with_the_tables_that_it_has_written_into() {
+        let graph = simulated_graph::graph(1);
+        let key = |id| OperatorKey(OperatorId(id));
+        let of = |tables: &[(u64, &str)]| Manifest {
+            tables: tables.iter().map(|(id, table)| (key(*id), (*table).to_owned())).collect(),
+            ..manifest(&[], &[(1, "numbers")])
+        };
+        assert_eq!(check(&graph, &of(&[(2, "out")])), Ok(()));
+        let error = check(&graph, &of(&[(7, "other")])).expect_err("other rows");
+        assert_eq!(
+            error,
+            "restore checkpoint 4: it does not fit the query: \
+             the INSERT into table 'other' was removed; the INSERT into table 'out' is new. \
+             Undo the change, or start from the beginning with --fresh"
+        );
+    }
+
+    #[test]
+    fn a_job_that_has_replaced_a_table_does_not_go_back() {
+        let mut graph = (*simulated_graph::graph(1)).clone();
+        let sink = graph.stages[0].sink.as_mut().expect("a sink");
+        sink.target = SinkTarget::Connector {
+            connector: "filesystem".into(),
+            options: BTreeMap::new(),
+            overwrite: true,
+            partition_by: vec![],
+            primary_key: vec![],
+        };
+        let (earlier, mut last) = (manifest(&[], &[(1, "numbers")]), head(9));
+        assert_eq!(
+            super::check(&graph, &last, &earlier).map_err(|error| error.to_string()),
+            Ok(())
+        );
+        last.checkpoints[0].last = true;
+        let error = super::check(&graph, &last, &earlier).expect_err("cannot go back");
+        assert_eq!(
+            error.to_string(),
+            "restore checkpoint 4: the job has ended and replaced table 'out' since"
+        );
+    }
+
+    fn head(epoch: u64) -> Head {
+        Head {
+            format: HEAD_FORMAT,
+            generation: 1,
+            leader_epoch: 1,
+            last_epoch: epoch,
+            checkpoints: vec![CheckpointRef { generation: 1, attempt: 1, epoch, last: false }],
+            savepoints: vec![],
+            taken_back: [].into(),
+            request_id: String::new(),
+            line: String::new(),
+            attempt: None,
+        }
+    }
+
+    fn check(graph: &JobGraph, manifest: &Manifest) -> Result<(), String> {
+        super::check(graph, &head(4), manifest).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn splits_go_to_the_workers_that_have_them_as_far_as_that_is_even() {
+        let splits = [(StageId(0), ["a", "b", "c", "d"].map(|id| split(id, false)).to_vec())];
+        let placement = [(0, "far"), (1, "near")]
+            .map(|(subtask, name)| (TaskId { stage: StageId(0), subtask }, WorkerId::new(name)));
+        let homes = ["a", "c", "d"].map(|id| (id.to_owned(), vec![WorkerId::new("near")]));
+        let dealt = deal_splits(
+            &simulated_graph::graph(2),
+            &splits.into(),
+            &placement.into(),
+            &homes.into(),
+        );
+        assert!(dealt.values().flatten().map(|state| &state.split.id).eq(["b", "d", "a", "c"]));
+    }
+}

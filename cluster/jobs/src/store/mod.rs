@@ -1,0 +1,467 @@
+//! A job's checkpoints as objects: `head`, which is written conditionally and names what exists,
+//! and immutable manifests and state files, which are written before.
+//!
+//! ```text
+//! jobs/<name>/head                                          Head, JSON
+//! jobs/<name>/manifests/<generation>-<attempt>-<epoch>.json Manifest, JSON
+//! jobs/<name>/attempts/<generation>-<attempt>-<epoch>-…     what is deployed, JSON
+//! jobs/<name>/state/<generation>-<attempt>-<epoch>-…        state files, written by workers
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::TryStreamExt as _;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use rainstorm_base::ids::unique_id;
+use rainstorm_base::timeline::timeline_start;
+use rainstorm_engine::{Attempt, Epoch, Error, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::manifest::{ATTEMPT_FORMAT, CheckpointRef, FORMAT, HEAD_FORMAT, Head, Manifest};
+use crate::message::{Kept, RestorePoint};
+use crate::{json, migration};
+
+/// How many checkpoints stay restorable, apart from savepoints.
+const CHECKPOINTS_KEPT: usize = 3;
+
+/// How often a conditional write of unknown outcome is settled and, where it did not arrive,
+/// repeated.
+const WRITE_ATTEMPTS_MAX: usize = 4;
+
+/// The objects of one job. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct CheckpointStore {
+    store: Arc<dyn ObjectStore>,
+    directory: Path,
+    writer: Arc<str>,
+}
+
+/// A `head` as this process last read or wrote it, and the right to replace exactly that one.
+#[derive(Debug, Clone)]
+pub struct HeldHead {
+    /// The contents.
+    pub head: Head,
+    version: UpdateVersion,
+    /// Whether its generation started anew, so that the first checkpoint that it commits takes the
+    /// place of those of earlier generations.
+    pub anew: bool,
+}
+
+impl CheckpointStore {
+    /// Makes the store of a job whose objects are under `directory`. `writer` names this process
+    /// in the heads that it writes.
+    #[must_use]
+    pub fn new(store: Arc<dyn ObjectStore>, directory: Path, writer: &str) -> Self {
+        Self { store, directory, writer: writer.into() }
+    }
+
+    /// Returns the directory under which workers write state files.
+    #[must_use]
+    pub fn state_directory(&self) -> Path {
+        self.directory.clone().join("state")
+    }
+
+    /// Reads `head`; `None` where the job has never been started.
+    ///
+    /// # Errors
+    /// `Storage`, or `Restore` where it is not one.
+    pub async fn head(&self) -> Result<Option<HeldHead>> {
+        let path = self.head_path();
+        let Some((head, version)) = json::read(&*self.store, &path, HEAD_FORMAT).await? else {
+            return Ok(None);
+        };
+        Ok(Some(HeldHead { head, version, anew: false }))
+    }
+
+    /// Finds a checkpoint that is kept.
+    ///
+    /// # Errors
+    /// `Restore`, naming those that are; `Storage`.
+    pub async fn find(&self, epoch: Epoch) -> Result<CheckpointRef> {
+        find(epoch.0, self.head().await?.as_ref().map(|held| &held.head))
+    }
+
+    /// Claims the next generation of the job, from which on older ones can commit nothing, and
+    /// returns the checkpoint to start from, if `fits` has no objection to it. Without `restore`
+    /// the job starts from the beginning, and its earlier checkpoints become garbage once it has
+    /// committed one of its own; checkpoints after the one that is restored do at once, since
+    /// what was published with them is taken back.
+    ///
+    /// # Errors
+    /// `Restore` where the wanted checkpoint is not kept or unreadable; what `fits` returns;
+    /// `Storage`, also where someone else claims the job at the same time. Nothing has changed
+    /// then.
+    pub async fn claim(
+        &self,
+        leader_epoch: u64,
+        restore: Option<RestorePoint>,
+        fits: impl FnOnce(&Head, &Manifest) -> Result<()>,
+    ) -> Result<(HeldHead, Option<Manifest>)> {
+        let current = self.head().await?;
+        // Heads without attempts may be of a version whose epochs were no terms of the log.
+        if current
+            .as_ref()
+            .is_some_and(|it| it.head.attempt.is_some() && it.head.leader_epoch > leader_epoch)
+        {
+            return Err(superseded(current.as_ref()));
+        }
+        let from = match (restore, &current) {
+            (None, _) | (Some(RestorePoint::Latest), None) => None,
+            (Some(RestorePoint::Latest), Some(current)) => current.head.checkpoints.last().copied(),
+            (Some(RestorePoint::Epoch(epoch)), current) => {
+                Some(find(epoch.0, current.as_ref().map(|current| &current.head))?)
+            }
+        };
+        let manifest = match &from {
+            Some(checkpoint) => Some(self.manifest(checkpoint).await?),
+            None => None,
+        };
+        if let (Some(current), Some(manifest)) = (&current, &manifest) {
+            fits(&current.head, manifest)?;
+        }
+        let mut head = current.as_ref().map_or_else(
+            || Head {
+                format: HEAD_FORMAT,
+                generation: 0,
+                leader_epoch,
+                last_epoch: 0,
+                checkpoints: vec![],
+                savepoints: vec![],
+                taken_back: [].into(),
+                request_id: String::new(),
+                line: new_line(),
+                attempt: None,
+            },
+            |current| current.head.clone(),
+        );
+        // Tables outside of SDFS may know generations that a recovery of the masters has forgotten.
+        head.generation = head.generation.max(timeline_start(leader_epoch)) + 1;
+        head.leader_epoch = leader_epoch;
+        if let Some(from) = from {
+            head.go_back_to(from);
+        }
+        let current = self.replace(current.as_ref(), head).await?;
+        Ok((HeldHead { anew: from.is_none(), ..current }, manifest))
+    }
+
+    /// Claims the job and makes its checkpoints garbage; does nothing where it has none.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn forget(&self, leader_epoch: u64) -> Result<()> {
+        let Some(current) = self.head().await? else { return Ok(()) };
+        if current.head.checkpoints.is_empty() {
+            return Ok(());
+        }
+        let mut head = current.head.clone();
+        head.generation += 1;
+        head.leader_epoch = leader_epoch;
+        head.checkpoints.clear();
+        self.replace(Some(&current), head).await.map(drop)
+    }
+
+    /// Commits a checkpoint whose manifest is written: makes `head` name it, if `head` is still
+    /// what `current` says or names it already. The oldest checkpoints over the number kept are dropped
+    /// from it.
+    ///
+    /// # Errors
+    /// `Storage`: `head` does not name the checkpoint and never will, unless the outcome is
+    /// unknown after several attempts; then committing it once more settles that, or the next claim.
+    pub async fn commit(
+        &self,
+        current: &HeldHead,
+        checkpoint: CheckpointRef,
+        kept: Kept,
+    ) -> Result<HeldHead> {
+        let named = |current: &HeldHead| {
+            let is_new = !current.head.checkpoints.contains(&checkpoint);
+            is_new.then(|| with_checkpoint(current, checkpoint, kept))
+        };
+        self.update(current, named).await
+    }
+
+    /// Writes down an attempt that is about to be deployed and makes `head` name it: a master that has lost
+    /// the job deploys nothing.
+    ///
+    /// # Errors
+    /// As [`commit`](Self::commit).
+    pub async fn claim_attempt(
+        &self,
+        current: &HeldHead,
+        attempt: Attempt,
+        description: &impl Serialize,
+    ) -> Result<HeldHead> {
+        let Head { generation, last_epoch, leader_epoch, .. } = current.head;
+        let name = format!("{generation}-{attempt}-{}-{leader_epoch}.json", last_epoch + 1);
+        json::write(&*self.store, &self.attempt_path(&name), description).await?;
+        let named =
+            |current: &HeldHead| Some(Head { attempt: Some(name.clone()), ..current.head.clone() });
+        self.update(current, named).await
+    }
+
+    /// Reads what was written down of the attempt that `head` names.
+    ///
+    /// # Errors
+    /// `Storage`, or `Restore` where it is something else.
+    pub async fn attempt<T: DeserializeOwned>(&self, head: &Head) -> Result<Option<T>> {
+        let Some(name) = &head.attempt else { return Ok(None) };
+        let found = json::read(&*self.store, &self.attempt_path(name), ATTEMPT_FORMAT).await?;
+        Ok(found.map(|(description, _)| description))
+    }
+
+    /// Takes the job over in the generation and attempt that `seen` names: the leader before commits nothing
+    /// more. Returns `None` where these are not the newest any more.
+    ///
+    /// # Errors
+    /// As [`claim`](Self::claim).
+    pub async fn adopt(&self, seen: &Head, leader_epoch: u64) -> Result<Option<HeldHead>> {
+        let is_the_same = |current: &HeldHead| {
+            (current.head.generation, &current.head.attempt) == (seen.generation, &seen.attempt)
+        };
+        let Some(current) = self.head().await?.filter(is_the_same) else { return Ok(None) };
+        let head = Head { leader_epoch, ..current.head.clone() };
+        self.replace(Some(&current), head).await.map(Some)
+    }
+
+    /// Changes `head` for as long as it is this generation's and this leader's. `change` returns `None` where
+    /// there is nothing left to do.
+    async fn update(
+        &self,
+        current: &HeldHead,
+        change: impl Fn(&HeldHead) -> Option<Head>,
+    ) -> Result<HeldHead> {
+        let owner = |held: &HeldHead| (held.head.generation, held.head.leader_epoch);
+        let anew = current.anew;
+        let mut current = current.clone();
+        while let Some(head) = change(&current) {
+            let error = match self.replace(Some(&current), head).await {
+                Ok(held) => return Ok(HeldHead { anew, ..held }),
+                Err(error) => error,
+            };
+            let Some(found) = self.head().await.ok().flatten() else { return Err(error) };
+            if owner(&found) != owner(&current) || same(Some(&found), Some(&current)) {
+                return Err(error);
+            }
+            // A write of unknown outcome has arrived, or somebody has removed a savepoint.
+            current = HeldHead { anew, ..found };
+        }
+        Ok(current)
+    }
+
+    /// Lets a savepoint go, of which the path ends with this name, and deletes what nothing else needs.
+    /// Returns whether there was one.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn remove_savepoint(&self, file_name: &str) -> Result<bool> {
+        let head = loop {
+            let Some(current) = self.head().await? else { return Ok(false) };
+            let mut head = current.head.clone();
+            head.savepoints.retain(|savepoint| savepoint.file_name() != file_name);
+            if head.savepoints.len() == current.head.savepoints.len() {
+                return Ok(false);
+            }
+            match self.replace(Some(&current), head).await {
+                Ok(held) => break held.head,
+                // A checkpoint or another removal came first, so every retry follows progress.
+                Err(Error::Invalid(_)) => {}
+                Err(error) => return Err(error),
+            }
+        };
+        // A concurrent removal may delete a manifest that this head names. It then collects the
+        // files of both savepoints.
+        if let Err(error) = self.collect_garbage(&head).await {
+            tracing::debug!(%error, "the files of a removed savepoint are deleted later");
+        }
+        Ok(true)
+    }
+
+    /// Writes a manifest. Writing the same one again does no harm.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub async fn write_manifest(&self, manifest: &Manifest) -> Result<()> {
+        let path = self.manifest_path(&manifest.checkpoint);
+        let failed = |error| Error::storage(format!("write {path}"), error);
+        let body = json::encode(manifest)?;
+        // The name belongs to one generation, attempt and epoch, and so to one content: whatever
+        // is there already is a write of ours whose answer was lost.
+        self.store.put(&path, body).await.map_err(failed)?;
+        Ok(())
+    }
+
+    /// Reads a manifest.
+    ///
+    /// # Errors
+    /// `Restore` where it is missing or not one; `Storage`.
+    pub async fn manifest(&self, checkpoint: &CheckpointRef) -> Result<Manifest> {
+        let path = self.manifest_path(checkpoint);
+        read_manifest(&*self.store, &path).await?.ok_or_else(|| Error::Restore {
+            what: format!("checkpoint {}", checkpoint.epoch),
+            reason: format!("{path} is missing"),
+        })
+    }
+
+    /// Returns where the manifest of a checkpoint is: a savepoint is known by it.
+    #[must_use]
+    pub fn path_of(&self, checkpoint: &CheckpointRef) -> Path {
+        self.manifest_path(checkpoint)
+    }
+
+    /// Deletes manifests and state files that `head` does not reach, and returns how many. Those
+    /// of later epochs or generations are left alone: they may be on their way into a checkpoint.
+    ///
+    /// # Errors
+    /// `Storage`; what was not deleted is tried again the next time.
+    pub async fn collect_garbage(&self, head: &Head) -> Result<usize> {
+        let mut reached: BTreeSet<_> =
+            head.attempt.iter().map(|it| self.attempt_path(it)).collect();
+        let mut reserved = Vec::new();
+        for checkpoint in head.checkpoints.iter().chain(&head.savepoints) {
+            reached.insert(self.manifest_path(checkpoint));
+            let manifest = self.manifest(checkpoint).await?;
+            reached.extend(manifest.files().flat_map(Path::parse));
+            if head.checkpoints.contains(checkpoint) {
+                reserved.extend(manifest.reserved);
+            }
+        }
+        let mut deleted = 0;
+        for part in ["manifests", "state", "attempts"] {
+            let directory = self.directory.clone().join(part);
+            let failed = |error| Error::storage(format!("collect garbage in {directory}"), error);
+            let listed = self.store.list(Some(&directory));
+            let files: Vec<_> = listed.try_collect().await.map_err(failed)?;
+            for path in files.into_iter().map(|file| file.location) {
+                let is_reserved = reserved.iter().any(|prefix| path.as_ref().starts_with(prefix));
+                if reached.contains(&path) || is_reserved || !is_settled(&path, head) {
+                    continue;
+                }
+                match self.store.delete(&path).await {
+                    Ok(()) | Err(object_store::Error::NotFound { .. }) => deleted += 1,
+                    Err(error) => return Err(failed(error)),
+                }
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Writes `head` in place of `current`, and finds out what became of the write where the store
+    /// does not say.
+    async fn replace(&self, current: Option<&HeldHead>, mut head: Head) -> Result<HeldHead> {
+        let path = self.head_path();
+        // Random, not counted: one process opens many stores for the same job.
+        head.request_id = format!("{}-{}", self.writer, unique_id().simple());
+        let body = json::encode(&head)?;
+        let mut failure = None;
+        for _ in 0..WRITE_ATTEMPTS_MAX {
+            let mode =
+                current.map_or(PutMode::Create, |current| PutMode::Update(current.version.clone()));
+            let options = PutOptions::from(mode);
+            match self.store.put_opts(&path, body.clone(), options).await {
+                Ok(result) => return Ok(HeldHead { head, version: result.into(), anew: false }),
+                Err(error) => failure = Some(error),
+            }
+            match self.head().await {
+                Ok(Some(found)) if found.head.request_id == head.request_id => return Ok(found),
+                Ok(found) if !same(found.as_ref(), current) => {
+                    return Err(superseded(found.as_ref()));
+                }
+                // Nothing has been written yet, or nothing is known: since the condition still
+                // holds back every write but the first, trying again is safe.
+                Ok(_) | Err(_) => {}
+            }
+        }
+        let error = failure.unwrap_or(object_store::Error::NotImplemented {
+            operation: "put".to_owned(),
+            implementer: self.store.to_string(),
+        });
+        Err(Error::storage(format!("write {path}"), error))
+    }
+
+    fn head_path(&self) -> Path {
+        self.directory.clone().join("head")
+    }
+
+    fn attempt_path(&self, name: &str) -> Path {
+        self.directory.clone().join("attempts").join(name)
+    }
+
+    fn manifest_path(&self, checkpoint: &CheckpointRef) -> Path {
+        self.directory.clone().join("manifests").join(checkpoint.file_name())
+    }
+}
+
+/// Reads a manifest of any format up to the current one.
+pub(crate) async fn read_manifest(
+    store: &dyn ObjectStore,
+    path: &Path,
+) -> Result<Option<Manifest>> {
+    let found = json::read(store, path, FORMAT).await?;
+    Ok(found.map(|(manifest, _)| migration::upgrade(manifest)))
+}
+
+/// Returns a head that names one more checkpoint, without the oldest over the number kept.
+fn with_checkpoint(current: &HeldHead, checkpoint: CheckpointRef, kept: Kept) -> Head {
+    let mut head = current.head.clone();
+    head.last_epoch = head.last_epoch.max(checkpoint.epoch);
+    if current.anew {
+        head.checkpoints.retain(|kept| kept.generation == head.generation);
+    }
+    head.checkpoints.push(checkpoint);
+    if kept == Kept::ForGood {
+        head.savepoints.push(checkpoint);
+    }
+    let surplus = head.checkpoints.len().saturating_sub(CHECKPOINTS_KEPT);
+    head.checkpoints.drain(..surplus);
+    head
+}
+
+/// Returns what tells a new job from others of its name.
+fn new_line() -> String {
+    const DIGITS: usize = 8;
+    unique_id().simple().to_string()[..DIGITS].to_owned()
+}
+
+fn find(epoch: u64, head: Option<&Head>) -> Result<CheckpointRef> {
+    let kept = || head.into_iter().flat_map(|head| head.checkpoints.iter().chain(&head.savepoints));
+    kept().find(|checkpoint| checkpoint.epoch == epoch).copied().ok_or_else(|| {
+        let epochs: Vec<_> = kept().map(|checkpoint| checkpoint.epoch.to_string()).collect();
+        let reason = if epochs.is_empty() {
+            "the job has no checkpoints".to_owned()
+        } else {
+            format!("it is not kept; there are {}", epochs.join(", "))
+        };
+        Error::Restore { what: format!("checkpoint {epoch}"), reason }
+    })
+}
+
+fn same(found: Option<&HeldHead>, current: Option<&HeldHead>) -> bool {
+    found.map(|found| &found.version) == current.map(|current| &current.version)
+}
+
+fn superseded(found: Option<&HeldHead>) -> Error {
+    Error::Invalid(match found {
+        Some(found) => {
+            format!("the job was taken over: its generation is now {}", found.head.generation)
+        }
+        None => "the job's head was deleted while it ran".to_owned(),
+    })
+}
+
+/// Tells whether a file belongs to a checkpoint that was decided about: its name begins with
+/// generation, attempt and epoch. Names that do not are never touched.
+fn is_settled(path: &Path, head: &Head) -> bool {
+    let mut numbers = path.filename().unwrap_or("").split(['-', '.']).map(str::parse::<u64>);
+    let (Some(Ok(generation)), Some(Ok(_)), Some(Ok(epoch))) =
+        (numbers.next(), numbers.next(), numbers.next())
+    else {
+        return false;
+    };
+    generation < head.generation || (generation == head.generation && epoch <= head.last_epoch)
+}
+
+#[cfg(test)]
+mod tests;

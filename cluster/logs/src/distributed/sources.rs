@@ -1,0 +1,149 @@
+//! Whom to ask for what.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use object_store::ObjectStore;
+use rainstorm_net::dial::Caller;
+use rainstorm_proto::logs::SearchRequest;
+use rainstorm_proto::membership::MemberStatus;
+use uuid::Uuid;
+
+use super::source::{NoAnswer, Source};
+use crate::{Archived, AtRest, archived};
+
+/// All who may have lines: nodes, and the cluster's files.
+#[derive(Debug, Clone)]
+pub struct Sources {
+    pub caller: Caller,
+    /// Absent where no master leads.
+    pub files: Option<Arc<dyn ObjectStore>>,
+    /// What is asked.
+    pub request: SearchRequest,
+    /// Only these nodes; empty: all.
+    pub nodes: Vec<String>,
+    /// The numbers of the first lines that are wanted of some nodes.
+    pub from: BTreeMap<Uuid, u64>,
+}
+
+/// Those who have been asked.
+#[derive(Debug, Default)]
+pub struct Begun {
+    pub sources: Vec<Source>,
+    /// Nodes of which lines may be missing, and why.
+    pub troubles: Vec<(String, String)>,
+    /// Nodes that are gone, and whose lines are those in the cluster's files.
+    pub gone: Vec<String>,
+    /// Nodes that are gone, and of which there are no lines.
+    pub lost: Vec<String>,
+}
+
+impl Sources {
+    /// Tells whether a node is asked.
+    pub fn wants(&self, name: &str) -> bool {
+        self.nodes.is_empty() || self.nodes.iter().any(|node| node == name)
+    }
+
+    fn request_to(&self, node: Uuid) -> SearchRequest {
+        let from = self.from.get(&node).copied().or(self.request.from);
+        SearchRequest { from, ..self.request.clone() }
+    }
+
+    /// Asks all nodes at once, and looks into the cluster's files for what they do not have.
+    pub async fn begin(&self, members: &[MemberStatus]) -> Begun {
+        let wanted = members.iter().filter(|member| self.wants(&member.name));
+        let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| is_gone(member));
+        let mut gone: Vec<String> = gone.into_iter().map(|member| member.name.clone()).collect();
+        let ask = async |member: &MemberStatus| {
+            let MemberStatus { name, address, .. } = member;
+            let request = self.request_to(member.uuid.parse().unwrap_or_default());
+            (name.clone(), Source::ask(name, address, &self.caller, request).await)
+        };
+        let mut begun = Begun::default();
+        // Numbers of the first lines that nodes still have.
+        let mut answered = BTreeMap::new();
+        for (name, asked) in join_all(there.into_iter().map(ask)).await {
+            match asked {
+                Ok((source, begin)) => {
+                    answered.insert(source.uuid, begin);
+                    begun.sources.push(source);
+                }
+                Err(NoAnswer::NotListening) => gone.push(name),
+                Err(NoAnswer::Other(reason)) => begun.troubles.push((name, reason)),
+            }
+        }
+        match self.archived(|segment| is_missing(segment, &answered)).await {
+            Ok(kept) => {
+                let has = |name: &str| kept.iter().any(|source| source.name == name);
+                (begun.gone, begun.lost) = gone.into_iter().partition(|name| has(name));
+                begun.sources.extend(kept);
+            }
+            Err(reason) => begun.troubles.push(("nodes that are gone".to_owned(), reason)),
+        }
+        begun
+    }
+
+    /// Searches the log of a node that does not run, and looks into its files for those of others.
+    ///
+    /// # Errors
+    /// Why these cannot be read.
+    pub async fn at_rest(&self, uuid: Uuid, log: AtRest) -> Result<Vec<Source>, String> {
+        let answered = BTreeMap::from([(uuid, log.begin)]);
+        let mut sources = match &self.files {
+            Some(_) => self.archived(|segment| is_missing(segment, &answered)).await?,
+            None => Vec::new(),
+        };
+        if self.wants(&log.node) {
+            sources.push(Source::at_rest(uuid, log, self.request.clone()));
+        }
+        Ok(sources)
+    }
+
+    /// Goes on with the lines of a node from a number on: it may have started again since it was asked, or be gone,
+    /// and the cluster's files have the rest.
+    pub async fn go_on(&self, member: &MemberStatus, from: u64) -> Option<Source> {
+        let request = SearchRequest { last: None, from: Some(from), ..self.request.clone() };
+        if !is_gone(member) {
+            let asked = Source::ask(&member.name, &member.address, &self.caller, request).await;
+            return asked.ok().map(|(source, _)| source);
+        }
+        let uuid = Uuid::try_parse(&member.uuid).ok()?;
+        let rest = Self { request, ..self.clone() };
+        rest.archived(|segment| segment.uuid == uuid).await.ok()?.pop()
+    }
+
+    /// Reads what the cluster's files have, by node.
+    async fn archived(&self, is_wanted: impl Fn(&Archived) -> bool) -> Result<Vec<Source>, String> {
+        let files = self.files.as_ref().ok_or("no master leads")?;
+        let since_us = self.request.since_us.unwrap_or(i64::MIN);
+        let mut nodes: BTreeMap<Uuid, Vec<Archived>> = BTreeMap::new();
+        for segment in archived(&**files).await.map_err(|error| error.to_string())? {
+            let is_of_node =
+                self.nodes.is_empty() || self.nodes.iter().any(|node| segment.is_of(node));
+            if self.from.get(&segment.uuid).is_some_and(|from| segment.first <= *from) {
+                // Those before it end before that line.
+                nodes.remove(&segment.uuid);
+            }
+            if is_of_node && is_wanted(&segment) && segment.may_have(since_us) {
+                nodes.entry(segment.uuid).or_default().push(segment);
+            }
+        }
+        let read = |(node, segments): (Uuid, Vec<Archived>)| {
+            let name = segments.last().map(|last| last.node().to_owned()).unwrap_or_default();
+            let request = SearchRequest { follow: false, ..self.request_to(node) };
+            Source::read(name, segments, Arc::clone(files), request)
+        };
+        Ok(nodes.into_iter().map(read).collect())
+    }
+}
+
+/// Tells whether none of those who have answered has a segment.
+fn is_missing(segment: &Archived, answered: &BTreeMap<Uuid, u64>) -> bool {
+    answered.get(&segment.uuid).is_none_or(|begin| segment.first < *begin)
+}
+
+/// Tells whether a node has left, or has been given up.
+pub fn is_gone(member: &MemberStatus) -> bool {
+    ["dead", "left"].contains(&&*member.state)
+}

@@ -1,0 +1,127 @@
+//! What a block's text consists of, in so few bits that most blocks need not be read for a rare word.
+
+/// Bytes of a gram: enough that words differ, and few enough that short ones have some.
+const WORD_BYTES: usize = 4;
+/// Bytes of a gram that begins like a number: there are so many of them that any four digits are in any block.
+const NUMBER_BYTES: usize = 6;
+
+/// The most bits of a set, as a power of two.
+const BITS_LOG2_MAX: u32 = 18;
+/// The fewest.
+const BITS_LOG2_MIN: u32 = 9;
+
+/// The set of all grams of a text, whatever their case. It may claim to have others, too.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Grams {
+    /// A power of two of them.
+    words: Vec<u64>,
+}
+
+impl Grams {
+    /// Takes in a text.
+    pub(crate) fn of(text: &[u8]) -> Self {
+        let mut words = vec![0; 1 << (BITS_LOG2_MAX - 6)];
+        for hash in hashes(&text.to_ascii_lowercase()) {
+            let bit = hash >> (u32::BITS - BITS_LOG2_MAX);
+            words[bit as usize / 64] |= 1 << (bit % 64);
+        }
+        let mut grams = Self { words };
+        grams.fold();
+        grams
+    }
+
+    /// Halves the set while fewer than a quarter of its bits are used: bits beside each other are joined.
+    fn fold(&mut self) {
+        while self.words.len() > 1 << (BITS_LOG2_MIN - 6) {
+            let used = self.words.iter().map(|word| word.count_ones() as usize).sum::<usize>();
+            if used * 4 > self.words.len() * 64 {
+                return;
+            }
+            let join = |pair: &[u64]| u64::from(halved(pair[0])) | u64::from(halved(pair[1])) << 32;
+            self.words = self.words.chunks_exact(2).map(join).collect();
+        }
+    }
+
+    /// Tells whether a text may have some bytes, which are in lower case.
+    pub(crate) fn may_have(&self, bytes: &[u8]) -> bool {
+        let log2 = self.words.len().trailing_zeros() + 6;
+        hashes(bytes).all(|hash| {
+            let bit = hash >> (u32::BITS - log2);
+            self.words[bit as usize / 64] >> (bit % 64) & 1 == 1
+        })
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        self.words.iter().flat_map(|word| word.to_le_bytes()).collect()
+    }
+
+    /// Reads what was written; `None` where it is no such set.
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (words, rest) = bytes.as_chunks();
+        let is_set = rest.is_empty()
+            && words.len().is_power_of_two()
+            && words.len() <= 1 << (BITS_LOG2_MAX - 6);
+        is_set.then(|| Self { words: words.iter().map(|word| u64::from_le_bytes(*word)).collect() })
+    }
+}
+
+/// Returns the hashes of all grams. Which ones there are depends on their own bytes alone, so that those of a part
+/// of a text are among those of the text.
+fn hashes(text: &[u8]) -> impl Iterator<Item = u32> {
+    let mut digits = 0;
+    (0..text.len()).rev().filter_map(move |at| {
+        digits = if is_of_number(text[at]) { digits + 1 } else { 0 };
+        let length = if digits >= WORD_BYTES { NUMBER_BYTES } else { WORD_BYTES };
+        let gram = text.get(at..at + length)?;
+        let mut bytes = [0; 8];
+        bytes[..length].copy_from_slice(gram);
+        // The golden ratio spreads neighbours; the highest bits depend on all bytes.
+        Some((u64::from_le_bytes(bytes).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32)
+    })
+}
+
+/// Tells whether a byte is one of numbers, addresses, times and ids.
+fn is_of_number(byte: u8) -> bool {
+    matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'.' | b':' | b'-')
+}
+
+/// Joins each two bits beside each other.
+fn halved(word: u64) -> u32 {
+    let mut bits = (word | word >> 1) & 0x5555_5555_5555_5555;
+    for (shift, mask) in [
+        (1, 0x3333_3333_3333_3333),
+        (2, 0x0f0f_0f0f_0f0f_0f0f),
+        (4, 0x00ff_00ff_00ff_00ff),
+        (8, 0x0000_ffff_0000_ffff),
+        (16, 0x0000_0000_ffff_ffff),
+    ] {
+        bits = (bits | bits >> shift) & mask;
+    }
+    bits as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_set_has_all_of_its_text_and_little_else() {
+        let words: Vec<_> = (0..20_000_u64).map(|n| format!("Order {}", n * 7919)).collect();
+        let text = words.join(" ");
+        let grams = Grams::of(text.as_bytes());
+        let lower = text.to_ascii_lowercase();
+        assert!(lower.as_bytes().windows(11).all(|part| grams.may_have(part)));
+        let others =
+            (0..10_000_u64).filter(|n| grams.may_have((n * 7_919_001).to_string().as_bytes()));
+        assert!(others.count() < 500);
+        assert!(!grams.may_have(b"ordinary") && grams.may_have(b"zzz"));
+        assert_eq!(Grams::from_bytes(&grams.to_bytes()), Some(grams));
+        assert_eq!(Grams::from_bytes(&[0; 24]), None);
+    }
+
+    #[test]
+    fn a_short_text_has_a_small_set() {
+        assert_eq!(Grams::of(b"").to_bytes().len(), 64);
+        assert!(Grams::of("the same again ".repeat(1000).as_bytes()).to_bytes().len() <= 64);
+    }
+}

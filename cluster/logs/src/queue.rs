@@ -1,0 +1,195 @@
+//! What this process has said and nobody has written yet.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, TryLockError, mpsc};
+use std::thread::Thread;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::record::Record;
+
+/// Bytes that may wait. What comes when there are more is dropped and counted.
+const BYTES_MAX: usize = 16 << 20;
+/// Bytes at which the writer is woken before its time.
+const BYTES_URGENT: usize = BYTES_MAX / 4;
+
+/// Takes lines without ever making anybody wait.
+#[derive(Debug)]
+pub struct Queue {
+    sender: mpsc::Sender<Record>,
+    receiver: Mutex<mpsc::Receiver<Record>>,
+    bytes: AtomicUsize,
+    dropped: AtomicU64,
+    /// Lines that were dropped, of which the log does not tell yet.
+    untold: AtomicU64,
+    /// How often the writer has written all that waited.
+    rounds: watch::Sender<u64>,
+    /// Whether somebody puts lines in.
+    is_fed: AtomicBool,
+    writer: Mutex<Option<Thread>>,
+}
+
+impl Default for Queue {
+    fn default() -> Self {
+        let (sender, receiver) = mpsc::channel();
+        Self {
+            sender,
+            receiver: Mutex::new(receiver),
+            bytes: AtomicUsize::new(0),
+            dropped: AtomicU64::new(0),
+            untold: AtomicU64::new(0),
+            rounds: watch::Sender::new(0),
+            is_fed: AtomicBool::new(false),
+            writer: Mutex::new(None),
+        }
+    }
+}
+
+impl Queue {
+    /// Returns the queue of this process: as it has one subscriber for all that it says, it has one of these.
+    pub fn of_process() -> Arc<Self> {
+        static QUEUE: LazyLock<Arc<Queue>> = LazyLock::new(Arc::default);
+        Arc::clone(&QUEUE)
+    }
+
+    /// Says that lines will come.
+    pub(crate) fn feed(&self) {
+        self.is_fed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_fed(&self) -> bool {
+        self.is_fed.load(Ordering::Relaxed)
+    }
+
+    /// Adds a line, or drops it where too much waits already.
+    pub(crate) fn offer(&self, record: Record) {
+        let bytes = record.bytes();
+        let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        if before + bytes > BYTES_MAX {
+            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+            self.drop_lines(1);
+            return;
+        }
+        // The receiver is in `self`.
+        let _ = self.sender.send(record);
+        if before < BYTES_URGENT && before + bytes >= BYTES_URGENT {
+            self.wake_writer();
+        }
+    }
+
+    /// Tells whether lines that can wait may be put in.
+    pub(crate) fn has_room(&self) -> bool {
+        self.bytes.load(Ordering::Relaxed) < BYTES_URGENT
+    }
+
+    /// Counts lines that are lost.
+    pub(crate) fn drop_lines(&self, lines: u64) {
+        self.dropped.fetch_add(lines, Ordering::Relaxed);
+        self.untold.fetch_add(lines, Ordering::Relaxed);
+    }
+
+    /// Returns how many lines were lost since the process began.
+    pub fn dropped(&self) -> u64 {
+        self.dropped.load(Ordering::Relaxed)
+    }
+
+    /// Adds lines as there is room for them, and returns when they are written.
+    pub(crate) async fn put_all(&self, records: impl Iterator<Item = Record>) {
+        for record in records {
+            while !self.has_room() {
+                self.next_round().await;
+            }
+            self.offer(record);
+        }
+        // The one that is under way may have passed them.
+        self.next_round().await;
+        self.next_round().await;
+    }
+
+    /// Holds this thread until what waits has been written, or the writer has not done so for a second.
+    pub(crate) fn wait_until_written(&self) -> bool {
+        // The round that is under way may have passed it.
+        let written = *self.rounds.borrow() + 2;
+        (0..1000).any(|_| {
+            self.wake_writer();
+            std::thread::park_timeout(Duration::from_millis(1));
+            *self.rounds.borrow() >= written
+        })
+    }
+
+    async fn next_round(&self) {
+        let mut rounds = self.rounds.subscribe();
+        self.wake_writer();
+        // The sender is in `self`.
+        let _ = rounds.changed().await;
+    }
+
+    fn wake_writer(&self) {
+        if let Ok(writer) = self.writer.try_lock()
+            && let Some(writer) = &*writer
+        {
+            writer.unpark();
+        }
+    }
+
+    /// Makes the current thread the one that writes; `None` where there is one.
+    pub fn writer(&self) -> Option<Waiting<'_>> {
+        let receiver = match self.receiver.try_lock() {
+            Ok(receiver) => receiver,
+            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+            Err(TryLockError::WouldBlock) => return None,
+        };
+        if let Ok(mut writer) = self.writer.lock() {
+            *writer = Some(std::thread::current());
+        }
+        Some(Waiting { queue: self, receiver })
+    }
+}
+
+/// The writer's side of a queue.
+#[derive(Debug)]
+pub struct Waiting<'a> {
+    queue: &'a Queue,
+    receiver: MutexGuard<'a, mpsc::Receiver<Record>>,
+}
+
+impl Waiting<'_> {
+    /// Returns the next line, if there is one.
+    pub(crate) fn next(&self) -> Option<Record> {
+        let record = self.receiver.try_recv().ok()?;
+        self.queue.bytes.fetch_sub(record.bytes(), Ordering::Relaxed);
+        Some(record)
+    }
+
+    /// Says that all lines are written that were taken.
+    pub(crate) fn end_round(&self) {
+        self.queue.rounds.send_modify(|rounds| *rounds += 1);
+    }
+
+    /// Returns how many lines were lost since it was asked last.
+    pub(crate) fn dropped(&self) -> u64 {
+        self.queue.untold.swap(0, Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{Level, Text};
+
+    #[test]
+    fn what_is_too_much_is_dropped_and_counted() {
+        let queue = Queue::default();
+        let text = Text::new(format_args!("{}", "a".repeat(60_000)));
+        let record = Record { time_us: 0, level: Level::Info, target: "test".into(), text };
+        (0..400).for_each(|_| queue.offer(record.clone()));
+        let waiting = queue.writer().unwrap();
+        assert!(queue.writer().is_none());
+        let dropped = waiting.dropped();
+        let taken = std::iter::from_fn(|| waiting.next()).count() as u64;
+        assert!(taken > 200 && dropped > 100 && taken + dropped == 400, "{taken} {dropped}");
+        queue.offer(record);
+        assert!(waiting.next().is_some() && waiting.dropped() == 0);
+    }
+}

@@ -1,0 +1,200 @@
+//! One line of a log.
+
+use std::borrow::Cow;
+use std::fmt::{self, Write as _};
+
+use crate::number::{Reader, put};
+
+/// Bytes of a message or of a value; of what is longer the beginning is kept.
+const PART_BYTES_MAX: usize = 64 << 10;
+/// Room beyond that for saying so: what has been cut is not cut again on its way.
+const NOTE_BYTES: usize = 40;
+
+/// How grave a line is, the gravest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    Error,
+    Warn,
+    Info,
+    Debug,
+    Trace,
+}
+
+impl Level {
+    /// All levels, by their numbers.
+    pub const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
+
+    /// Returns the name that people see.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Error => "ERROR",
+            Self::Warn => "WARN",
+            Self::Info => "INFO",
+            Self::Debug => "DEBUG",
+            Self::Trace => "TRACE",
+        }
+    }
+}
+
+/// Something that was said: when, how grave it is, by whom, and what.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    /// µs since 1970.
+    pub time_us: i64,
+    pub level: Level,
+    /// The part of the program that said it, or the file that it stood in.
+    pub target: Cow<'static, str>,
+    pub text: Text,
+}
+
+impl Record {
+    /// Returns how much memory it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of::<Self>() + self.text.line.capacity() + self.text.lengths.capacity()
+    }
+}
+
+/// A message and its fields as people read and search them: `message name=value name=value`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Text {
+    pub line: String,
+    /// Bytes of the message, and of each field's name and value.
+    pub(crate) lengths: Vec<u8>,
+}
+
+impl Text {
+    /// Writes a message.
+    pub fn new(message: fmt::Arguments<'_>) -> Self {
+        let mut line = String::with_capacity(128);
+        write(&mut line, message);
+        let mut lengths = Vec::with_capacity(16);
+        put(&mut lengths, line.len() as u64);
+        Self { line, lengths }
+    }
+
+    /// Adds a field.
+    pub fn add(&mut self, name: &str, value: fmt::Arguments<'_>) {
+        self.line.push(' ');
+        let start = self.line.len();
+        write(&mut self.line, format_args!("{name}"));
+        put(&mut self.lengths, (self.line.len() - start) as u64);
+        self.line.push('=');
+        let start = self.line.len();
+        write(&mut self.line, value);
+        put(&mut self.lengths, (self.line.len() - start) as u64);
+    }
+
+    /// Returns all of it.
+    pub fn line(&self) -> &str {
+        &self.line
+    }
+
+    pub fn message(&self) -> &str {
+        let length = Reader(&self.lengths).size().unwrap_or(0);
+        self.line.get(..length).unwrap_or_default()
+    }
+
+    /// Returns names and values.
+    pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        fields(&self.line, &self.lengths)
+    }
+
+    /// Returns the value of a field.
+    pub fn field(&self, name: &str) -> Option<&str> {
+        self.fields().find(|(found, _)| *found == name).map(|(_, value)| value)
+    }
+}
+
+/// Returns the fields of a line by the lengths of its parts.
+pub(crate) fn fields<'a>(
+    line: &'a str,
+    lengths: &'a [u8],
+) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let mut lengths = Reader(lengths);
+    let mut at = lengths.size().unwrap_or(line.len());
+    std::iter::from_fn(move || {
+        let name = at + 1..at + 1 + lengths.size()?;
+        let value = name.end + 1..name.end + 1 + lengths.size()?;
+        at = value.end;
+        Some((line.get(name)?, line.get(value)?))
+    })
+}
+
+/// Adds a part to a line, and says how much of it there was no room for.
+fn write(line: &mut String, text: fmt::Arguments<'_>) {
+    let start = line.len();
+    let mut room = Room { line, bytes: PART_BYTES_MAX + NOTE_BYTES, missing: 0 };
+    // What can be said of a value that fails to be written has been written.
+    let _ = room.write_fmt(text);
+    let Room { line, missing, .. } = room;
+    if missing > 0 {
+        cut(line, start, missing);
+    }
+}
+
+/// Cuts the last part of a line, which begins at `start` and lacks some bytes already.
+pub(crate) fn cut(line: &mut String, start: usize, missing: usize) {
+    let end = line.floor_char_boundary(start + PART_BYTES_MAX);
+    let missing = missing + line.len() - end;
+    line.truncate(end);
+    // Writing into a string does not fail.
+    let _ = write!(line, "… ({missing} bytes more)");
+}
+
+struct Room<'a> {
+    line: &'a mut String,
+    bytes: usize,
+    missing: usize,
+}
+
+impl fmt::Write for Room<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        let kept = text.floor_char_boundary(self.bytes);
+        if kept < text.len() {
+            self.missing += text.len() - kept;
+            self.bytes = 0;
+        } else {
+            self.bytes -= kept;
+        }
+        let kept = &text[..kept];
+        if kept.contains('\0') {
+            // It stands between lines.
+            self.line.extend(
+                kept.chars().map(|c| if c == '\0' { char::REPLACEMENT_CHARACTER } else { c }),
+            );
+        } else {
+            self.line.push_str(kept);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_knows_its_parts() {
+        let mut text = Text::new(format_args!("a job = {}", 1));
+        text.add("job_id", format_args!("my job=2"));
+        text.add("error", format_args!(""));
+        assert_eq!(text.line(), "a job = 1 job_id=my job=2 error=");
+        assert_eq!(text.message(), "a job = 1");
+        assert_eq!(text.fields().collect::<Vec<_>>(), [("job_id", "my job=2"), ("error", "")]);
+        assert_eq!((text.field("error"), text.field("job")), (Some(""), None));
+    }
+
+    #[test]
+    fn of_a_long_line_the_beginning_is_kept_and_the_rest_is_counted() {
+        let mut text = Text::new(format_args!("{}{}", "ä".repeat(5_000_000), "end"));
+        text.add("job_id", format_args!("a"));
+        assert!(text.line().len() < PART_BYTES_MAX + 100);
+        assert!(text.message().ends_with("ä… (9934467 bytes more)"), "{}", text.line().len());
+        assert_eq!(text.field("job_id"), Some("a"));
+    }
+
+    #[test]
+    fn what_separates_lines_is_in_none() {
+        assert_eq!(Text::new(format_args!("a\0b\nc")).line(), "a\u{fffd}b\nc");
+    }
+}

@@ -1,0 +1,41 @@
+//! The parts of a leading master that run jobs and administer nodes.
+
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_jobs::record::history as past_jobs;
+
+use crate::context::Context;
+use crate::driver::JobRunner;
+use crate::nodes::admin::Admin;
+use crate::nodes::workers::Workers;
+use crate::registry::jobs::Jobs;
+
+/// Runs job graphs on the workers for one Raft term. Cheap to clone.
+#[derive(Clone)]
+pub struct Coordinator {
+    /// The node that it runs in.
+    pub node: Context,
+    /// The running and recent jobs.
+    pub jobs: Arc<Jobs>,
+    /// The workers and their slots.
+    pub workers: Workers,
+    /// Drains nodes and tracks their maintenance.
+    pub admin: Arc<Admin>,
+    /// Drives jobs.
+    pub runner: JobRunner,
+}
+
+impl Coordinator {
+    /// Starts to watch the workers, as the leader of `term`.
+    ///
+    /// # Errors
+    /// If the records of earlier leaders cannot be read.
+    pub async fn open(node: Context, term: u64) -> Result<Self> {
+        let jobs = Arc::new(Jobs::after(past_jobs::list(&node.files).await?, term));
+        let workers = Workers::new(&node);
+        let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
+        let runner = JobRunner::new(&node, &workers, &jobs);
+        Ok(Self { node, jobs, workers, admin, runner })
+    }
+}

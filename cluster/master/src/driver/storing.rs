@@ -1,0 +1,160 @@
+//! The effects on the store.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_engine::connector::{CommitId, Committable};
+use rainstorm_engine::state::Counts;
+use rainstorm_engine::{Attempt, Error, JobId, OperatorId, Result};
+use rainstorm_jobs::{
+    ATTEMPT_FORMAT, CheckpointRef, HeldHead, Kept, Manifest, Message, StatePlace,
+};
+use tokio::task::JoinError;
+
+use super::Driver;
+use super::preparation::Preparation;
+use crate::convert::SharedGraph;
+use crate::driver::attempts::{AttemptRecord, StoredGraph};
+
+/// What came of one: `head` as it is now, where it was written, and the answer.
+pub(super) type Stored = Result<(Option<HeldHead>, Message)>;
+
+impl Driver {
+    pub(super) fn prepare(&mut self) {
+        let preparation = Preparation {
+            runner: self.runner.clone(),
+            tables: Arc::clone(&self.tables),
+            store: self.store.clone(),
+            graph: Arc::clone(&self.run.graph),
+            config: self.run.config.clone(),
+        };
+        let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
+        self.storing.spawn(async move {
+            let (held, mut prepared) = preparation.prepare(last.as_ref()).await?;
+            if prepared.restored.is_none() {
+                let name = &preparation.config.job;
+                let name = held.as_ref().map_or_else(|| name.clone(), |it| it.head.writes_as(name));
+                preparation.tables.start(&preparation.graph, &name, prepared.generation).await?;
+            }
+            prepared.homes = preparation.homes(&prepared);
+            let runner = preparation.runner;
+            if last.is_some()
+                && let Some(told) = runner.jobs.inherited(job.id.as_str())
+            {
+                job.inherits(told);
+            }
+            if let Some(last) = last.filter(|_| prepared.adopted.is_some()) {
+                job.adopts(last.record.run);
+            }
+            if let Some(manifest) = &prepared.restored {
+                job.committed(manifest.checkpoint.epoch, runner.node.clock.now_ms());
+            }
+            Ok((held, Message::Prepared(Box::new(prepared))))
+        });
+    }
+
+    pub(super) fn claim_attempt(&mut self, attempt: Attempt, graph: SharedGraph, counts: Counts) {
+        let (node, job) = (self.runner.node.clone(), Arc::clone(&self.job));
+        let (store, held) = (self.store.clone(), self.held.clone());
+        let submission = self.run.submission.clone().unwrap_or_default();
+        self.storing.spawn(async move {
+            let held = held.ok_or_else(without_head)?;
+            let record = AttemptRecord {
+                format: ATTEMPT_FORMAT,
+                submission,
+                run: job.run(),
+                generation: held.head.generation,
+                attempt: attempt.0,
+                anew: held.anew,
+                counts,
+                scale: job.scales().map(|scalable| scalable.scale).unwrap_or_default(),
+                graph: StoredGraph::new(&graph, &node)?,
+            };
+            let held = store.claim_attempt(&held, attempt, &record).await?;
+            Ok((Some(held), Message::AttemptClaimed))
+        });
+    }
+
+    pub(super) fn write_manifest(&mut self, manifest: Arc<Manifest>) {
+        let state_bytes = manifest.state.iter().map(StatePlace::size_bytes).sum();
+        self.job.checkpoint_written(manifest.checkpoint.epoch, state_bytes);
+        let store = self.store.clone();
+        self.storing.spawn(async move {
+            store.write_manifest(&manifest).await?;
+            Ok((None, Message::ManifestWritten))
+        });
+    }
+
+    pub(super) fn swing_head(&mut self, checkpoint: CheckpointRef, kept: Kept) {
+        let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));
+        let superseded = std::mem::take(&mut self.run.supersedes);
+        let is_savepoint = kept == Kept::ForGood;
+        self.savepoint = is_savepoint.then(|| format!("/{}", store.path_of(&checkpoint)));
+        let leader_epoch = self.runner.jobs.leader_epoch();
+        let clock = Arc::clone(&self.runner.node.clock);
+        self.storing.spawn(async move {
+            for other in superseded {
+                other.forget(leader_epoch).await?;
+            }
+            let held = held.ok_or_else(without_head)?;
+            let held = store.commit(&held, checkpoint, kept).await?;
+            job.committed(checkpoint.epoch, clock.now_ms());
+            Ok((Some(held), Message::HeadSwung))
+        });
+    }
+
+    /// Returns the name under which the job writes into tables.
+    pub(super) fn writes_as(&self) -> JobId {
+        let job = &self.run.config.job;
+        self.held.as_ref().map_or_else(|| job.clone(), |held| held.head.writes_as(job))
+    }
+
+    pub(super) fn commit_sinks(
+        &mut self,
+        id: CommitId,
+        committables: BTreeMap<OperatorId, Vec<Committable>>,
+    ) {
+        let id = CommitId { job: self.writes_as(), ..id };
+        let (tables, graph) = (Arc::clone(&self.tables), Arc::clone(&self.run.graph));
+        // It may take another attempt, which repeats the commit.
+        let (job, savepoint) = (Arc::clone(&self.job), self.savepoint.clone());
+        self.storing.spawn(async move {
+            tables.publish(&graph, &id, &committables).await?;
+            for warning in tables.take_warnings(&graph).await? {
+                job.warn_of_commit(warning);
+            }
+            // Whoever starts from it need not publish anything.
+            if let Some(savepoint) = savepoint {
+                job.saved(savepoint);
+            }
+            Ok((None, Message::SinksCommitted))
+        });
+    }
+
+    pub(super) fn collect_garbage(&self) {
+        let (store, held, job) = (self.store.clone(), self.held.clone(), Arc::clone(&self.job));
+        tokio::spawn(async move {
+            let Some(held) = held else { return };
+            if let Err(error) = store.collect_garbage(&held.head).await {
+                // What is left is collected with the next checkpoint.
+                tracing::warn!(job_id = %job.id, %error, "garbage of checkpoints stays for now");
+            }
+        });
+    }
+
+    /// Takes what came of an effect and returns what the manager is to hear.
+    pub(super) fn stored(&mut self, done: Result<Stored, JoinError>) -> Message {
+        let panicked = |error| Err(Error::Internal(format!("write a job's objects: {error}")));
+        match done.unwrap_or_else(panicked) {
+            Ok((held, message)) => {
+                self.held = held.or(self.held.take());
+                message
+            }
+            Err(error) => Message::StoreFailed(error.into()),
+        }
+    }
+}
+
+fn without_head() -> Error {
+    Error::Internal("a job without a head".to_owned())
+}

@@ -1,0 +1,263 @@
+use std::time::Duration;
+
+use arrow::datatypes::{DataType, Field, Schema};
+use object_store::ObjectStore;
+use object_store::path::Path;
+use rainstorm_engine::connector::{Committable, Split, SplitState};
+use rainstorm_engine::graph::{ChangelogMode, JobGraph, JobSettings, SinkSpec, SourceSpec};
+use rainstorm_engine::{Epoch, JobId, OperatorId};
+use rainstorm_jobs::{RestorePoint, WorkerMessage, WorkerSnapshot};
+
+use super::*;
+use crate::testing::{Answer, FakeMembers, FakeWorker, files, master};
+
+const SOURCE: OperatorId = OperatorId(1);
+const SINK: OperatorId = OperatorId(2);
+const TASK: TaskId = TaskId { stage: StageId(0), subtask: 0 };
+
+/// Makes a job of one task, which takes checkpoints when it is asked to and at its end.
+fn graph(connector: &str) -> SharedGraph {
+    let schema = Arc::new(Schema::new(vec![Field::new("n", DataType::Int64, true)]));
+    let source = SourceSpec {
+        id: SOURCE,
+        table: "numbers".into(),
+        connector: connector.into(),
+        options: BTreeMap::new(),
+        table_schema: Arc::clone(&schema),
+        schema: Arc::clone(&schema),
+        filters: vec![],
+        limit: None,
+        prepare: vec![],
+        watermark: None,
+        query: None,
+    };
+    let sink = SinkSpec {
+        id: SINK,
+        table: "out".into(),
+        target: SinkTarget::Client,
+        schema,
+        changelog: ChangelogMode::AppendOnly,
+        upsert_key: None,
+    };
+    let stage = Stage {
+        id: TASK.stage,
+        parallelism: 1,
+        source: Some(source),
+        chain: vec![],
+        sink: Some(sink),
+    };
+    let settings = JobSettings { checkpoint_interval: None, ..JobSettings::default() };
+    Arc::new(JobGraph { stages: vec![stage], edges: vec![], settings })
+}
+
+/// A job that is driven, with workers that a test speaks for.
+struct Test {
+    members: Arc<FakeMembers>,
+    files: Arc<dyn ObjectStore>,
+    store: CheckpointStore,
+    job: Arc<Job>,
+    generation: Generation,
+}
+
+impl Test {
+    async fn start(connector: &str) -> Self {
+        Self::go_on(connector, files(), None).await
+    }
+
+    /// Starts the job with a master of its own on files that there are.
+    async fn go_on(
+        connector: &str,
+        files: Arc<dyn ObjectStore>,
+        restore: Option<RestorePoint>,
+    ) -> Self {
+        let members = Arc::new(FakeMembers::default());
+        let master = master(&members, &files).await;
+        let store = CheckpointStore::new(Arc::clone(&files), Path::from("jobs/copy/steps/1"), "m");
+        let id = JobId::new("copy");
+        let (job, messages) = master.jobs.add(id.clone(), "copy", true, 0).unwrap();
+        let run = JobRun {
+            resumes: false,
+            graph: graph(connector),
+            config: JobConfig { restore, ..JobConfig::new(id) },
+            store: store.clone(),
+            supersedes: vec![],
+            results: None,
+            is_named: true,
+            submission: None,
+            last_attempt: None,
+        };
+        tokio::spawn(master.runner.clone().drive(Arc::clone(&job), run, messages));
+        let generation = Generation(if restore.is_some() { 2 } else { 1 });
+        Self { members, files, store, job, generation }
+    }
+
+    /// Has a worker join.
+    async fn join(&self, name: &str) -> FakeWorker {
+        let worker = FakeWorker::default();
+        self.members.join(name, 1, &worker.serve().await);
+        worker
+    }
+
+    fn says(&self, worker: &str, attempt: u32, message: WorkerMessage) {
+        let (worker, attempt) = (WorkerId::new(worker), Attempt(attempt));
+        self.job.send(Message::Worker(worker, self.generation, attempt, message));
+    }
+
+    /// Has a worker answer a checkpoint.
+    fn saves(&self, worker: &str, attempt: u32, epoch: u64) {
+        self.makes_ready(worker, attempt, epoch, &[], None);
+    }
+
+    /// Has a worker answer one with something that its sink has made ready, and why its state is not stored.
+    fn makes_ready(
+        &self,
+        worker: &str,
+        attempt: u32,
+        epoch: u64,
+        made: &[(u64, &str)],
+        failure: Option<Failure>,
+    ) {
+        let split = Split { id: "s".into(), position: epoch.to_string() };
+        let split = SplitState { split, watermark: i64::MIN, finished: false };
+        let splits = BTreeMap::from([(SOURCE, vec![split])]);
+        let made =
+            made.iter().map(|(epoch, made)| (Epoch(*epoch), Committable((*made).to_owned())));
+        let committables = BTreeMap::from([(SINK, made.collect())]);
+        let snapshot =
+            WorkerSnapshot { splits, committables, failure, ..WorkerSnapshot::default() };
+        let snapshot = Box::new(snapshot);
+        self.says(worker, attempt, WorkerMessage::Snapshot(Epoch(epoch), snapshot));
+    }
+
+    /// Returns what is published with the last checkpoint that `head` names.
+    async fn published(&self) -> Vec<String> {
+        let held = self.store.head().await.unwrap().expect("the job is claimed");
+        let named = held.head.savepoints.iter().chain(&held.head.checkpoints);
+        let last = named.max_by_key(|checkpoint| checkpoint.epoch).expect("a checkpoint");
+        let manifest = self.store.manifest(last).await.unwrap();
+        manifest.sinks.into_values().flatten().collect()
+    }
+
+    /// Returns the checkpoints that `head` names, and whether each is the last.
+    async fn committed(&self) -> Vec<(u64, bool)> {
+        let held = self.store.head().await.unwrap().expect("the job is claimed");
+        let named = held.head.savepoints.iter().chain(&held.head.checkpoints);
+        named.map(|checkpoint| (checkpoint.epoch, checkpoint.last)).collect()
+    }
+}
+
+#[tokio::test]
+async fn a_job_ends_once_head_names_its_last_checkpoint() {
+    let test = Test::start("datagen").await;
+    let one = test.join("one").await;
+    assert_eq!(one.asked("start").await, ["deploy 1", "start"]);
+    let saved = async {
+        one.asked("trigger 1").await;
+        test.saves("one", 1, 1);
+    };
+    let (path, ()) = tokio::join!(test.job.save(), saved);
+    assert!(path.unwrap().starts_with("/jobs/copy/steps/1/manifests/"));
+    test.says("one", 1, WorkerMessage::Finished(TASK));
+    one.asked("trigger 2").await;
+    assert_eq!(
+        test.job.state(),
+        JobState::Running,
+        "what the sink has made ready is not committed"
+    );
+    test.saves("one", 1, 2);
+    assert_eq!(test.job.ended().await, (JobState::Finished, None));
+    assert!(test.committed().await.contains(&(2, true)));
+    let known = past_jobs::list(&test.files).await.unwrap();
+    assert_eq!((&*known[0].id, &*known[0].state), ("copy", "finished"), "the next master lists it");
+    one.asked("cancel").await;
+}
+
+#[tokio::test]
+async fn a_job_goes_on_from_its_last_checkpoint_with_another_worker() {
+    let test = Test::start("datagen").await;
+    let one = test.join("one").await;
+    one.asked("start").await;
+    let saved = async {
+        one.asked("trigger 1").await;
+        test.saves("one", 1, 1);
+    };
+    let (saved, ()) = tokio::join!(test.job.save(), saved);
+    saved.unwrap();
+    // It will not answer any more, and nobody waits for that.
+    one.answer("cancel", Answer::Hang);
+    test.says("one", 1, WorkerMessage::Failed(Failure::new(ErrorKind::Retry, "a broken channel")));
+    one.asked("cancel").await;
+    test.members.die("one");
+    let two = test.join("two").await;
+    assert_eq!(two.asked("start").await, ["deploy 2", "start"]);
+    let (restarts, reason) = test.job.restarts();
+    assert_eq!((restarts, &*reason), (1, "a broken channel"));
+    // A late word of the first attempt does not count.
+    test.says("one", 1, WorkerMessage::Finished(TASK));
+    test.says("two", 2, WorkerMessage::Finished(TASK));
+    two.asked("trigger 2").await;
+    test.saves("two", 2, 2);
+    assert_eq!(test.job.ended().await.0, JobState::Finished);
+}
+
+#[tokio::test]
+async fn what_sinks_made_ready_is_lost_only_with_the_attempt_whose_rows_come_again() {
+    let test = Test::start("datagen").await;
+    let one = test.join("one").await;
+    one.asked("start").await;
+    let failed = || Some(Failure::new(ErrorKind::Retry, "the disk is full"));
+    let saved = async {
+        one.asked("trigger 1").await;
+        test.makes_ready("one", 1, 1, &[(1, "a")], failed());
+        one.asked("trigger 2").await;
+        test.makes_ready("one", 1, 2, &[(1, "a"), (2, "b")], None);
+    };
+    let (saved, ()) = tokio::join!(test.job.save(), saved);
+    saved.unwrap();
+    assert_eq!(test.published().await, ["a", "b"], "of the checkpoint that failed, too");
+
+    // The worker has something that no checkpoint names, and dies with its master.
+    test.job.send(Message::Savepoint);
+    one.asked("trigger 3").await;
+    test.makes_ready("one", 1, 3, &[(3, "c")], failed());
+    let next = Test::go_on("datagen", Arc::clone(&test.files), Some(RestorePoint::Latest)).await;
+    let two = next.join("two").await;
+    two.asked("start").await;
+    assert_eq!(*two.positions.lock().unwrap(), ["2"], "the rows of c are read again");
+    let saved = async {
+        two.asked("trigger 3").await;
+        next.makes_ready("two", 1, 3, &[(3, "c again")], None);
+    };
+    let (saved, ()) = tokio::join!(next.job.save(), saved);
+    saved.unwrap();
+    assert_eq!(next.published().await, ["c again"]);
+    // The first master is not dead after all, but `head` is not what it has written.
+    one.asked("trigger 4").await;
+    test.makes_ready("one", 1, 4, &[(3, "c"), (4, "d")], None);
+    while test.job.state() == JobState::Running {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(next.published().await, ["c again"]);
+}
+
+#[tokio::test]
+async fn a_job_that_cannot_be_prepared_claims_nothing() {
+    let test = Test::start("nothing").await;
+    let (state, failure) = test.job.ended().await;
+    assert_eq!(state, JobState::Failed);
+    assert!(failure.expect("a reason").text().contains("nothing"));
+    assert!(test.store.head().await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn a_job_that_is_cancelled_does_not_wait_for_a_worker_that_dies() {
+    let test = Test::start("datagen").await;
+    let one = test.join("one").await;
+    one.asked("start").await;
+    one.answer("cancel", Answer::Hang);
+    test.job.send(Message::Cancel);
+    one.asked("cancel").await;
+    test.members.die("one");
+    let ended = tokio::time::timeout(Duration::from_secs(5), test.job.ended()).await;
+    assert_eq!(ended.expect("at once").0, JobState::Cancelled);
+}

@@ -1,0 +1,150 @@
+//! The workers as the master reaches them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_jobs::{WorkerId, WorkerSlots};
+use rainstorm_membership::{Health, Member, Membership, MembershipRef, Role};
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::{self, Caller};
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::worker::worker_client::WorkerClient;
+use tokio::sync::watch;
+
+use crate::context::Context;
+
+/// Workers whose silence is borne, and until when. They get nothing new.
+pub(crate) type Maintained = BTreeMap<WorkerId, Instant>;
+
+/// Knows which workers there are and keeps one connection to each.
+#[derive(Debug, Clone)]
+pub struct Workers {
+    membership: MembershipRef,
+    channels: Arc<Mutex<BTreeMap<String, Connection>>>,
+    /// Workers that are about to leave: they get nothing new. A name belongs to one start of a node.
+    leaving: Arc<Mutex<BTreeSet<(WorkerId, u64)>>>,
+    maintained: watch::Sender<Maintained>,
+    caller: Caller,
+    clock: ClockRef,
+}
+
+impl Workers {
+    pub(crate) fn new(node: &Context) -> Self {
+        Self {
+            membership: Arc::clone(&node.members),
+            caller: node.caller.clone(),
+            clock: Arc::clone(&node.clock),
+            channels: Arc::default(),
+            leaving: Arc::default(),
+            maintained: watch::Sender::default(),
+        }
+    }
+
+    pub(crate) fn membership(&self) -> &dyn Membership {
+        self.membership.as_ref()
+    }
+
+    /// Lists the workers that take tasks now; `used` tells how many slots jobs use on each.
+    pub fn slots(&self, used: &BTreeMap<WorkerId, usize>) -> Vec<WorkerSlots> {
+        let alive = self.alive();
+        alive
+            .map(|member| {
+                let worker = WorkerId::new(member.id.as_str());
+                let used = used.get(&worker).copied().unwrap_or(0);
+                WorkerSlots { worker, slots: member.slots.max(1), used }
+            })
+            .collect()
+    }
+
+    /// Lists the workers that keep the tasks which they have.
+    pub(crate) fn staying(&self) -> Vec<WorkerId> {
+        let members = self.membership.members().into_iter().map(|(member, _)| member);
+        let workers = members.filter(|member| member.roles.contains(&Role::Worker));
+        workers.filter(|it| !self.is_leaving(&it.id, it.incarnation)).map(|it| it.id).collect()
+    }
+
+    /// Gives nothing new to a worker from now on.
+    pub(crate) fn leaves(&self, worker: &WorkerId) {
+        let members = self.membership.members().into_iter().map(|(member, _)| member);
+        let of_worker = members.filter(|member| member.id.as_str() == worker.as_str());
+        self.leave(of_worker.map(|member| (worker.clone(), member.incarnation)));
+    }
+
+    /// Gives nothing new to these starts of workers from now on.
+    pub(crate) fn leave(&self, starts: impl Iterator<Item = (WorkerId, u64)>) {
+        self.leaving.lock().unwrap_or_else(PoisonError::into_inner).extend(starts);
+    }
+
+    /// Tells whether this start of a worker gets nothing new.
+    pub(crate) fn is_leaving(&self, worker: &WorkerId, boot: u64) -> bool {
+        let leaving = self.leaving.lock().unwrap_or_else(PoisonError::into_inner);
+        leaving.contains(&(worker.clone(), boot))
+    }
+
+    /// Does nothing about a worker's silence until then.
+    pub(crate) fn maintain(&self, worker: WorkerId, until: Instant) {
+        self.maintained.send_modify(|maintained| {
+            maintained.insert(worker, until);
+        });
+    }
+
+    /// Tells whether a worker's silence is borne now.
+    pub(crate) fn is_maintained(&self, worker: &WorkerId) -> bool {
+        let now = self.clock.instant();
+        self.maintained.borrow().get(worker).is_some_and(|until| *until > now)
+    }
+
+    /// Returns whose silence is borne, or was.
+    pub(crate) fn maintained(&self) -> Maintained {
+        self.maintained.borrow().clone()
+    }
+
+    /// Returns whose silence is borne, now and after each change.
+    pub(crate) fn watch_maintained(&self) -> watch::Receiver<Maintained> {
+        self.maintained.subscribe()
+    }
+
+    /// Returns the number of slots of all workers that take tasks now.
+    pub fn total_slots(&self) -> usize {
+        self.alive().map(|member| member.slots).sum()
+    }
+
+    /// Returns the address of each worker.
+    pub(crate) fn addresses(&self) -> BTreeMap<WorkerId, String> {
+        let members = self.membership.members().into_iter();
+        members.map(|(member, _)| (member.id, member.address.to_string())).collect()
+    }
+
+    /// Returns a client of a worker, which connects when it is first used.
+    ///
+    /// # Errors
+    /// A message where the worker is not known or its address is none.
+    pub fn client(&self, worker: &WorkerId) -> Result<WorkerClient<Connection>, String> {
+        let address = self.addresses().remove(worker);
+        let address = address.ok_or_else(|| format!("worker {worker} is not in the cluster"))?;
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let channel = if let Some(channel) = channels.get(&address) {
+            channel.clone()
+        } else {
+            let channel = dial::connection(&address, &self.caller)
+                .map_err(|_| format!("worker {worker} has no address but '{address}'"))?;
+            channels.insert(address, channel.clone());
+            channel
+        };
+        Ok(WorkerClient::new(channel)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
+    fn alive(&self) -> impl Iterator<Item = Member> + '_ {
+        let members = self.membership.members().into_iter();
+        members
+            .filter(|(member, health)| {
+                let is_withheld = self.is_leaving(&member.id, member.incarnation)
+                    || self.is_maintained(&member.id);
+                *health == Health::Alive && !is_withheld && member.roles.contains(&Role::Worker)
+            })
+            .map(|(member, _)| member)
+    }
+}

@@ -1,0 +1,403 @@
+//! The jobs that run, and those that ran lately.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rainstorm_base::time::TimestampMs;
+use rainstorm_base::timeline::timeline_start;
+use rainstorm_engine::{Error, JobId, Result};
+use rainstorm_jobs::{JobState, Message, WorkerId};
+use rainstorm_proto::client;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::job::Job;
+
+/// Ended jobs that are remembered for `SHOW JOBS`.
+const REMEMBERED_JOBS: usize = 1000;
+
+/// All jobs of this master, and what was told of those before. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Jobs {
+    all: Arc<Mutex<Vec<Arc<Job>>>>,
+    /// The jobs of other masters, the newest last.
+    past: Arc<Mutex<Vec<client::Job>>>,
+    /// Names of the scripts that run, also between their steps.
+    scripts: Arc<watch::Sender<BTreeSet<String>>>,
+    /// Whether jobs end because the master does.
+    suspended: Arc<AtomicBool>,
+    /// Set when another master is to go on with the tasks of submitted scripts.
+    resigned: CancellationToken,
+    /// The term in which the master leads.
+    leader_epoch: u64,
+    /// The last start of a job: the master's own number, then how many it has started.
+    run: Arc<AtomicU64>,
+}
+
+/// The right to run jobs under a name, until it is dropped.
+#[derive(Debug)]
+pub struct NameClaim {
+    name: String,
+    scripts: Arc<watch::Sender<BTreeSet<String>>>,
+}
+
+impl Drop for NameClaim {
+    fn drop(&mut self) {
+        self.scripts.send_if_modified(|names| names.remove(&self.name));
+    }
+}
+
+impl Jobs {
+    /// Makes the jobs of a master that comes after others, all of which had lower numbers.
+    pub(crate) fn after(past: Vec<client::Job>, leader_epoch: u64) -> Self {
+        let run = Arc::new(AtomicU64::new((leader_epoch - timeline_start(leader_epoch)) << 32));
+        Self { past: Arc::new(Mutex::new(past)), run, leader_epoch, ..Self::default() }
+    }
+
+    /// Returns the term in which the master leads.
+    pub(crate) fn leader_epoch(&self) -> u64 {
+        self.leader_epoch
+    }
+
+    /// Returns what the last master told of a job that is to go on here.
+    pub(crate) fn inherited(&self, id: &str) -> Option<client::Job> {
+        self.past().iter().find(|job| job.id == id && is_inherited(job)).cloned()
+    }
+
+    /// Tells whether an earlier master has seen a job finish.
+    pub fn had_finished(&self, id: &str) -> bool {
+        self.past().iter().any(|job| job.id == id && job.state == JobState::Finished.name())
+    }
+
+    /// Notes that what is left of a script of the last master does not go on, and why.
+    pub fn set_aside(&self, script: &str, error: &str) {
+        for job in self.past().iter_mut().filter(|job| job.name == script && is_inherited(job)) {
+            (job.state, job.error) = (JobState::Failed.name().to_owned(), error.to_owned());
+        }
+    }
+
+    /// Marks the inherited jobs of a script as suspended. A script that never came to a job is listed by its name.
+    pub fn suspend(&self, script: &str, error: &str) {
+        let (state, error) = (JobState::Suspended.name().to_owned(), error.to_owned());
+        let is_listed_here = self.lock().iter().any(|job| job.script == script);
+        let mut past = self.past();
+        let waits = |job: &client::Job| is_inherited(job) || job.state == state;
+        if !is_listed_here && !past.iter().any(|job| job.name == script && waits(job)) {
+            past.retain(|job| job.id != script);
+            let (id, name) = (script.to_owned(), script.to_owned());
+            past.push(client::Job { id, name, state: state.clone(), ..client::Job::default() });
+        }
+        for job in past.iter_mut().filter(|job| job.name == script && waits(job)) {
+            (job.state, job.error) = (state.clone(), error.clone());
+        }
+    }
+
+    /// Lists the suspended jobs with this id or of the script of this name, unless it has been started again since.
+    pub fn suspended_of(&self, name: &str) -> Vec<client::Job> {
+        if !self.running_inserts(name).is_empty() {
+            return Vec::new();
+        }
+        let (mut jobs, mut seen) = (self.list(), BTreeSet::new());
+        jobs.retain(|job| (job.id == name || job.name == name) && seen.insert(job.id.clone()));
+        jobs.retain(|job| job.state == JobState::Suspended.name());
+        jobs
+    }
+
+    /// Lists a suspended job as `cancelled` describes it.
+    pub fn cancel_suspended(&self, cancelled: client::Job) {
+        if let Some(job) = self.find(&cancelled.id) {
+            job.enter(JobState::Cancelled, None, cancelled.ended_ms);
+        } else if let Some(job) = self.past().iter_mut().find(|job| job.id == cancelled.id) {
+            *job = cancelled;
+        }
+    }
+
+    /// Tells whether a job of a script has failed under this leader.
+    pub fn has_failed(&self, script: &str) -> bool {
+        self.lock().iter().any(|job| job.script == script && job.state() == JobState::Failed)
+    }
+
+    /// Tells whether tasks of a job that this master has not deployed may still be adopted, here or elsewhere.
+    pub(crate) fn may_be_adopted(&self, id: &str) -> bool {
+        let here = self.find(id).map(|job| job.is_unplaced());
+        self.resigned.is_cancelled() || here.unwrap_or_else(|| self.inherited(id).is_some())
+    }
+
+    /// Forgets the jobs of a name, and tells whether there were any.
+    ///
+    /// # Errors
+    /// `Invalid` where one of them runs.
+    pub fn remove(&self, name: &str) -> Result<bool> {
+        let mut jobs = self.lock();
+        let is_named = |job: &Arc<Job>| job.script == name;
+        if let Some(running) = jobs.iter().find(|job| is_named(job) && !job.state().is_end()) {
+            let id = running.id.as_str();
+            return Err(Error::Invalid(format!("job {id} is running: cancel it before")));
+        }
+        let mut past = self.past();
+        let before = jobs.len() + past.len();
+        jobs.retain(|job| !is_named(job));
+        past.retain(|job| job.name != name);
+        Ok(jobs.len() + past.len() < before)
+    }
+
+    /// Takes a name for a script with jobs of these ids. A script whose jobs have all ended may
+    /// take until `patience` is over to give the name free.
+    ///
+    /// # Errors
+    /// `Invalid` where a script of the name or a job of the ids runs.
+    pub async fn claim(
+        &self,
+        name: &str,
+        ids: &[JobId],
+        patience: impl Future<Output = ()>,
+    ) -> Result<NameClaim> {
+        let mut patience = pin!(patience);
+        let mut names = self.scripts.subscribe();
+        loop {
+            if let Some(running) = self.running(name, ids) {
+                let refused = Err(is_running(running.id.as_str()));
+                if running.state() != JobState::Cancelling {
+                    return refused;
+                }
+                tokio::select! {
+                    _ = running.ended() => continue,
+                    () = &mut patience => return refused,
+                }
+            }
+            if self.scripts.send_if_modified(|names| names.insert(name.to_owned())) {
+                return Ok(NameClaim { name: name.to_owned(), scripts: Arc::clone(&self.scripts) });
+            }
+            tokio::select! {
+                // The sender lives in `self`.
+                _ = names.wait_for(|names| !names.contains(name)) => {}
+                () = &mut patience => return Err(is_running(name)),
+            }
+        }
+    }
+
+    /// Finds a job that keeps others from a name: queries do not, which keep nothing under it.
+    fn running(&self, name: &str, ids: &[JobId]) -> Option<Arc<Job>> {
+        let jobs = self.lock();
+        let mut running = jobs.iter().filter(|job| !job.state().is_end());
+        let takes_name = |job: &Job| job.durable && job.script == name;
+        running.find(|job| takes_name(job) || ids.contains(&job.id)).cloned()
+    }
+
+    /// Makes a job known; refused while another of the same name runs.
+    ///
+    /// # Errors
+    /// `Invalid` where one runs.
+    pub fn add(
+        &self,
+        id: JobId,
+        script: &str,
+        durable: bool,
+        now: TimestampMs,
+    ) -> Result<(Arc<Job>, mpsc::UnboundedReceiver<Message>)> {
+        let mut jobs = self.lock();
+        if jobs.iter().any(|job| job.id == id && !job.state().is_end()) {
+            return Err(is_running(id.as_str()));
+        }
+        let run = self.run.fetch_add(1, Ordering::Relaxed) + 1;
+        let (job, receiver) = Job::new(id, self.leader_epoch, run, script, durable, now);
+        let job = Arc::new(job);
+        jobs.push(Arc::clone(&job));
+        if jobs.len() > REMEMBERED_JOBS {
+            // Queries are forgotten first, so that they do not displace the history of INSERTs.
+            let ended = jobs.iter().enumerate().filter(|(_, job)| job.state().is_end());
+            if let Some((oldest, _)) = ended.min_by_key(|(_, job)| job.durable) {
+                jobs.remove(oldest);
+            }
+        }
+        Ok((job, receiver))
+    }
+
+    /// Removes one job from the list.
+    pub fn unlist(&self, job: &Arc<Job>) {
+        self.lock().retain(|listed| !Arc::ptr_eq(listed, job));
+    }
+
+    /// Finds the newest job of a name.
+    pub fn find(&self, id: &str) -> Option<Arc<Job>> {
+        self.lock().iter().rev().find(|job| job.id.as_str() == id).cloned()
+    }
+
+    /// Finds the newest job with this id or else of a script of this name; one that runs, if any does.
+    pub fn find_by_name(&self, name: &str) -> Option<Arc<Job>> {
+        let jobs = self.lock();
+        let found = jobs.iter().filter(|job| job.id.as_str() == name || job.script == name);
+        let rank = |job: &&Arc<Job>| (!job.state().is_end(), job.id.as_str() == name);
+        found.max_by_key(rank).cloned()
+    }
+
+    /// Returns the jobs of INSERTs that run with this id or side by side for the script of this name.
+    pub fn running_inserts(&self, name: &str) -> Vec<Arc<Job>> {
+        let jobs = self.lock();
+        let is_named = |job: &&Arc<Job>| job.id.as_str() == name || job.script == name;
+        let running = jobs.iter().filter(|job| job.durable && !job.state().is_end());
+        running.filter(is_named).cloned().collect()
+    }
+
+    /// Lists all jobs, newest first.
+    pub fn list(&self) -> Vec<client::Job> {
+        self.list_by(Job::describe)
+    }
+
+    /// Lists them with the measures of their tasks.
+    pub fn list_with_tasks(&self) -> Vec<client::Job> {
+        self.list_by(|job| client::Job { tasks: job.tasks(), ..job.describe() })
+    }
+
+    fn list_by(&self, describe: fn(&Job) -> client::Job) -> Vec<client::Job> {
+        let mut jobs: Vec<_> = self.lock().iter().rev().map(|job| describe(job)).collect();
+        let past = self.past();
+        // One that goes on here is not told of twice.
+        let gone: Vec<_> = past
+            .iter()
+            .rev()
+            .filter(|old| jobs.iter().all(|job| job.id != old.id))
+            .cloned()
+            .collect();
+        jobs.extend(gone);
+        jobs
+    }
+
+    /// Returns how many slots running jobs use on each worker.
+    pub(crate) fn used_slots(&self) -> BTreeMap<WorkerId, usize> {
+        let mut used = BTreeMap::new();
+        for job in self.lock().iter().filter(|job| !job.state().is_end()) {
+            for (worker, slots) in job.slots() {
+                *used.entry(worker).or_default() += slots;
+            }
+        }
+        used
+    }
+
+    /// Returns the jobs that run tasks on a worker.
+    pub(crate) fn on(&self, worker: &WorkerId) -> Vec<Arc<Job>> {
+        let jobs = self.lock();
+        let is_there = |job: &&Arc<Job>| job.slots().contains_key(worker);
+        jobs.iter().filter(|job| !job.state().is_end()).filter(is_there).cloned().collect()
+    }
+
+    /// Tells whether jobs end because the master does, so that the next one has to go on with them.
+    pub fn are_suspended(&self) -> bool {
+        self.suspended.load(Ordering::Relaxed)
+    }
+
+    /// Stops all jobs, for as long as there is no master, and returns when they have.
+    pub async fn suspend_all(&self) {
+        self.suspended.store(true, Ordering::Relaxed);
+        self.cancel_all();
+        self.all_ended().await;
+    }
+
+    /// Stops all jobs but for the tasks of those that the next master can adopt.
+    pub fn resign(&self) {
+        self.suspended.store(true, Ordering::Relaxed);
+        self.resigned.cancel();
+        self.cancel_all();
+    }
+
+    /// Returns when the master has resigned.
+    pub(crate) async fn resigned(&self) {
+        self.resigned.cancelled().await;
+    }
+
+    fn cancel_all(&self) {
+        self.lock().iter().for_each(|job| job.send(Message::Cancel));
+    }
+
+    /// Returns when all jobs have ended.
+    pub async fn all_ended(&self) {
+        let jobs = self.lock().clone();
+        for job in &jobs {
+            job.ended().await;
+        }
+    }
+
+    fn past(&self) -> MutexGuard<'_, Vec<client::Job>> {
+        self.past.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Job>>> {
+        // Nothing panics while the lock is held.
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn is_inherited(past: &client::Job) -> bool {
+    past.state == JobState::Restarting.name()
+}
+
+fn is_running(id: &str) -> Error {
+    Error::Invalid(format!("job {id} is running: cancel it or choose another name"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_name_belongs_to_one_script_until_it_ends() {
+        let jobs = Jobs::default();
+        let ids = [JobId::new("copy")];
+        let claim = jobs.claim("copy", &ids, pending()).await.unwrap();
+        let refused = jobs.claim("copy", &ids, ready(())).await.unwrap_err().to_string();
+        assert_eq!(refused, "job copy is running: cancel it or choose another name");
+        jobs.claim("other", &[JobId::new("other")], ready(())).await.unwrap();
+        let waits = jobs.claim("copy", &ids, pending());
+        let (claimed, ()) = tokio::join!(waits, async { drop(claim) });
+        claimed.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_job_of_another_script_keeps_its_id() {
+        let jobs = Jobs::default();
+        let (job, _messages) = jobs.add(JobId::new("copy-2"), "copy", true, 0).unwrap();
+        let ids = [JobId::new("copy-2")];
+        assert!(jobs.claim("copy-2", &ids, pending()).await.is_err());
+        assert!(jobs.claim("copy", &[JobId::new("copy")], pending()).await.is_err());
+        job.enter(JobState::Finished, None, 1);
+        jobs.claim("copy-2", &ids, pending()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_name_is_given_free_by_a_job_that_is_being_cancelled() {
+        let jobs = Jobs::default();
+        let (job, _messages) = jobs.add(JobId::new("copy"), "copy", true, 0).unwrap();
+        job.enter(JobState::Cancelling, None, 1);
+        let ids = [JobId::new("copy")];
+        assert!(jobs.claim("copy", &ids, ready(())).await.is_err());
+        let ends = async { job.enter(JobState::Cancelled, None, 2) };
+        let (claimed, ()) = tokio::join!(jobs.claim("copy", &ids, pending()), ends);
+        claimed.unwrap();
+    }
+
+    #[test]
+    fn a_job_is_found_by_its_id_before_others_of_its_script() {
+        let jobs = Jobs::default();
+        let add = |id| jobs.add(JobId::new(id), "s", true, 0).unwrap().0;
+        let found = |name| jobs.find_by_name(name).unwrap().id.as_str().to_owned();
+        let (first, second) = (add("s"), add("s-2"));
+        assert_eq!((found("s"), found("s-2")), ("s".into(), "s-2".into()));
+        first.enter(JobState::Finished, None, 1);
+        assert_eq!(found("s"), "s-2", "the step that runs");
+        second.enter(JobState::Finished, None, 1);
+        assert_eq!(found("s"), "s");
+        assert!(second.run() > first.run());
+    }
+
+    #[tokio::test]
+    async fn a_query_takes_no_name() {
+        let jobs = Jobs::default();
+        let (query, _messages) = jobs.add(JobId::new("copy-0a1b"), "copy", false, 0).unwrap();
+        jobs.claim("copy", &[JobId::new("copy")], ready(())).await.unwrap();
+        assert!(!query.state().is_end());
+    }
+}

@@ -1,0 +1,6 @@
+//! The running and recent jobs, with their progress.
+
+pub mod job;
+pub mod jobs;
+pub mod late_rows;
+pub mod scale;

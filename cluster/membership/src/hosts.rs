@@ -1,0 +1,64 @@
+//! Where the hosts are that members name.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_base::time::Instant;
+
+/// How long an answer holds, and how long none is waited for again.
+const HOLDS: Duration = Duration::from_mins(1);
+
+/// Answers to the question which socket an address such as `HOST:PORT` means.
+#[derive(Debug, Default)]
+pub(crate) struct Hosts {
+    known: BTreeMap<Arc<str>, Answer>,
+}
+
+#[derive(Debug)]
+struct Answer {
+    socket: Option<SocketAddr>,
+    asked: Instant,
+}
+
+impl Hosts {
+    /// Returns the socket of an address, where that is known, and whether it has to be looked up.
+    pub(crate) fn find(&mut self, now: Instant, address: &Arc<str>) -> (Option<SocketAddr>, bool) {
+        if let Ok(socket) = address.parse() {
+            return (Some(socket), false);
+        }
+        let known = self.known.get_mut(address);
+        let due = known.as_ref().is_none_or(|answer| now.since(answer.asked) >= HOLDS);
+        let socket = known.and_then(|answer| answer.socket);
+        if due {
+            self.known.insert(Arc::clone(address), Answer { socket, asked: now });
+        }
+        (socket, due)
+    }
+
+    /// Takes an answer.
+    pub(crate) fn found(&mut self, address: &Arc<str>, socket: SocketAddr) {
+        if let Some(answer) = self.known.get_mut(address) {
+            answer.socket = Some(socket);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_looked_up_once_a_minute() {
+        let at = Instant::from_millis;
+        let mut hosts = Hosts::default();
+        let (name, socket) = (Arc::from("storm.example:4600"), "10.0.0.1:4600".parse().unwrap());
+        assert_eq!(hosts.find(at(0), &"10.0.0.1:4600".into()), (Some(socket), false));
+        assert_eq!(hosts.find(at(0), &name), (None, true));
+        assert_eq!(hosts.find(at(1), &name), (None, false));
+        hosts.found(&name, socket);
+        assert_eq!(hosts.find(at(2), &name), (Some(socket), false));
+        assert_eq!(hosts.find(at(60_000), &name), (Some(socket), true), "it may have moved");
+    }
+}

@@ -1,0 +1,189 @@
+//! The key that the nodes of a cluster share with each other and with their users.
+//!
+//! Whoever has it is of the cluster. Connections are TLS in which both sides show the certificate that is
+//! made of the key, and gossip is sealed with keys derived from it. Without a key nodes listen on the
+//! loopback address alone, and say everything in the open.
+
+use std::fmt::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519, SerialNumber};
+use ring::aead::{CHACHA20_POLY1305, LessSafeKey, UnboundKey};
+use ring::rand::{SecureRandom as _, SystemRandom};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::{RootCertStore, ServerConfig};
+use tonic::transport::{Certificate, ClientTlsConfig, Identity};
+
+const SECRET_BYTES: usize = 32;
+/// The name that every node's certificate has.
+const CERTIFICATE_NAME: &str = "rainstorm";
+/// What stands before the secret of an Ed25519 key (RFC 8410).
+const PKCS8_HEAD: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
+
+/// Why there is no key.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// The file cannot be read.
+    #[error("read cluster key {}", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// What the operating system said.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The file has something else in it.
+    #[error("{} has no cluster key: `rainstorm key` makes one", path.display())]
+    NoKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The system has no random numbers, or makes no certificate of them.
+    #[error("make a cluster key: {0}")]
+    Crypto(String),
+}
+
+/// A cluster's key. Cheap to clone.
+#[derive(Clone)]
+pub struct ClusterKey(Arc<Inner>);
+
+struct Inner {
+    file: PathBuf,
+    secret: [u8; SECRET_BYTES],
+    certificate: String,
+    private: String,
+}
+
+impl fmt::Debug for ClusterKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ClusterKey(…)")
+    }
+}
+
+impl ClusterKey {
+    /// Makes the text of a new key.
+    ///
+    /// # Errors
+    /// `Crypto`.
+    pub fn generate() -> Result<String, KeyError> {
+        let mut secret = [0; SECRET_BYTES];
+        let filled = SystemRandom::new().fill(&mut secret);
+        filled.map_err(|_| KeyError::Crypto("there are no random numbers".to_owned()))?;
+        Ok(secret.iter().fold(String::new(), |mut text, byte| {
+            let _ = write!(text, "{byte:02x}");
+            text
+        }))
+    }
+
+    /// Reads the key in a file.
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub fn read(path: &Path) -> Result<Self, KeyError> {
+        let failed = |source| KeyError::Io { path: path.to_owned(), source };
+        let text = std::fs::read_to_string(path).map_err(failed)?;
+        let secret = parse(text.trim()).ok_or_else(|| KeyError::NoKey { path: path.to_owned() })?;
+        Self::new(path, secret).map_err(|error| KeyError::Crypto(error.to_string()))
+    }
+
+    /// Makes the certificate, which is the same wherever the key is.
+    fn new(file: &Path, secret: [u8; SECRET_BYTES]) -> Result<Self, rcgen::Error> {
+        let private = blake3::derive_key("rainstorm 2026 certificate", &secret);
+        let private = [PKCS8_HEAD.as_slice(), &private].concat();
+        let private = KeyPair::from_pkcs8_der_and_sign_algo(&private.into(), &PKCS_ED25519)?;
+        let mut params = CertificateParams::new([CERTIFICATE_NAME.to_owned()])?;
+        params.distinguished_name.push(DnType::CommonName, CERTIFICATE_NAME);
+        params.serial_number = Some(SerialNumber::from(1));
+        let certificate = params.self_signed(&private)?.pem();
+        let (file, private) = (file.to_owned(), private.serialize_pem());
+        Ok(Self(Arc::new(Inner { file, secret, certificate, private })))
+    }
+
+    /// Returns the file that it was read from.
+    #[must_use]
+    pub fn file(&self) -> &Path {
+        &self.0.file
+    }
+
+    fn identity(&self) -> Identity {
+        Identity::from_pem(&self.0.certificate, &self.0.private)
+    }
+
+    /// Returns how a server shows that it has the key, and asks the same of its clients.
+    ///
+    /// # Errors
+    /// `Crypto`.
+    #[expect(deprecated, reason = "connections to others are made by the same provider")]
+    pub fn of_server(&self) -> Result<TlsAcceptor, KeyError> {
+        let failed = |error: &dyn std::error::Error| KeyError::Crypto(error.to_string());
+        let certificate = CertificateDer::from_pem_slice(self.0.certificate.as_bytes());
+        let certificate = certificate.map_err(|error| failed(&error))?;
+        let private = PrivateKeyDer::from_pem_slice(self.0.private.as_bytes());
+        let private = private.map_err(|error| failed(&error))?;
+        let mut trusted = RootCertStore::empty();
+        trusted.add(certificate.clone()).map_err(|error| failed(&error))?;
+        let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+        let clients =
+            WebPkiClientVerifier::builder_with_provider(trusted.into(), Arc::clone(&provider));
+        let clients = clients.build();
+        let server = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| failed(&error))?
+            .with_client_cert_verifier(clients.map_err(|error| failed(&error))?)
+            .with_single_cert(vec![certificate], private);
+        let mut server = server.map_err(|error| failed(&error))?;
+        server.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(TlsAcceptor::from(Arc::new(server)))
+    }
+
+    /// Returns how a client does so.
+    pub(crate) fn of_client(&self) -> ClientTlsConfig {
+        ClientTlsConfig::new()
+            .identity(self.identity())
+            .ca_certificate(Certificate::from_pem(&self.0.certificate))
+            .domain_name(CERTIFICATE_NAME)
+    }
+
+    /// Returns the key that one sender seals its packets with.
+    pub fn of_sender(&self, sender: &[u8]) -> LessSafeKey {
+        let material = [self.0.secret.as_slice(), sender].concat();
+        let key = blake3::derive_key("rainstorm 2026 gossip", &material);
+        let key = UnboundKey::new(&CHACHA20_POLY1305, &key);
+        LessSafeKey::new(key.expect("a key of 32 bytes"))
+    }
+}
+
+fn parse(text: &str) -> Option<[u8; SECRET_BYTES]> {
+    let mut secret = [0; SECRET_BYTES];
+    if text.len() != 2 * SECRET_BYTES || !text.is_ascii() {
+        return None;
+    }
+    for (place, byte) in secret.iter_mut().enumerate() {
+        *byte = u8::from_str_radix(&text[2 * place..2 * place + 2], 16).ok()?;
+    }
+    Some(secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_same_key_makes_the_same_certificate_and_another_one_another() {
+        let key = || ClusterKey::generate().expect("a key");
+        let (one, other) = (key(), key());
+        let certificate = |text: &str| {
+            let key = ClusterKey::new(Path::new("key"), parse(text).expect("a key"))
+                .expect("a certificate");
+            key.0.certificate.clone()
+        };
+        assert_eq!(certificate(&one), certificate(&one));
+        assert_ne!(certificate(&one), certificate(&other));
+        assert_eq!(parse("abc"), None);
+        assert_eq!(parse(&"g".repeat(64)), None);
+    }
+}

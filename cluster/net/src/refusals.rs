@@ -1,0 +1,115 @@
+//! Who was turned away, for the log.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use rainstorm_base::time::{ClockRef, Instant};
+use tonic::{Request, Status};
+
+use crate::dial::{self, Caller};
+
+/// Time between two records of the same refusal.
+const INTERVAL: Duration = Duration::from_mins(1);
+/// Refusals that are kept in mind. Whoever makes up more names than these is logged more often.
+const KEPT: usize = 256;
+
+/// Logs whom a node refuses: each for the same reason once a minute, however often it tries. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Refusals {
+    clock: ClockRef,
+    logged: Arc<Mutex<BTreeMap<[String; 3], Logged>>>,
+}
+
+#[derive(Debug)]
+struct Logged {
+    at: Instant,
+    /// How often it was refused since.
+    since: u64,
+}
+
+impl Refusals {
+    pub fn new(clock: ClockRef) -> Self {
+        Self { clock, logged: Arc::default() }
+    }
+
+    /// Notes that a node was refused. Of one that has not said its name that is empty.
+    pub fn note(&self, peer: &str, address: &str, reason: &str) {
+        let tries = self.count([peer, address, reason].map(str::to_owned));
+        if let Some(tries) = tries {
+            tracing::warn!(peer, address, error = reason, tries, "a node was refused");
+        }
+    }
+
+    /// Counts a refusal, and returns how many there were since it was logged last, if it has to be now.
+    fn count(&self, refusal: [String; 3]) -> Option<u64> {
+        let now = self.clock.instant();
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = logged.get_mut(&refusal) {
+            known.since += 1;
+            if now.since(known.at) < INTERVAL {
+                return None;
+            }
+            let tries = known.since;
+            *known = Logged { at: now, since: 0 };
+            return Some(tries);
+        }
+        if logged.len() >= KEPT {
+            logged.retain(|_, known| now.since(known.at) < INTERVAL);
+        }
+        if logged.len() >= KEPT {
+            logged.pop_first();
+        }
+        logged.insert(refusal, Logged { at: now, since: 0 });
+        Some(1)
+    }
+
+    /// Lets requests to a node pass that do not come from another cluster.
+    ///
+    /// # Errors
+    /// See [`Caller::check`].
+    pub fn guard(&self, own: &Caller, request: Request<()>) -> Result<Request<()>, Status> {
+        match own.check(&request) {
+            Ok(()) => Ok(request),
+            Err(status) => {
+                let (peer, address) = sender_of(&request);
+                self.note(&peer, &address, status.message());
+                Err(status)
+            }
+        }
+    }
+}
+
+/// Returns the name that a request's sender gives itself, and the host that it comes from.
+pub fn sender_of<T>(request: &Request<T>) -> (String, String) {
+    let host = request.remote_addr().map(|from| from.ip().to_string());
+    (dial::name_of(request).unwrap_or_default().to_owned(), host.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use rainstorm_base::time::SimulatedClock;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_tries_again_and_again_is_logged_once_a_minute() {
+        let clock = Arc::new(SimulatedClock::new(0));
+        let refusals = Refusals::new(Arc::clone(&clock) as ClockRef);
+        let count = |name: &str| refusals.count([name, "10.0.0.1", "why"].map(str::to_owned));
+        assert_eq!((count("one"), count("one"), count("two")), (Some(1), None, Some(1)));
+        clock.advance_to(59_999);
+        assert_eq!(count("one"), None);
+        clock.advance_to(60_000);
+        assert_eq!((count("one"), count("one")), (Some(3), None));
+    }
+
+    #[test]
+    fn no_more_refusals_are_kept_in_mind_than_there_is_room_for() {
+        let refusals = Refusals::new(Arc::new(SimulatedClock::new(0)));
+        for number in 0..2 * KEPT {
+            assert_eq!(refusals.count([number.to_string(), String::new(), String::new()]), Some(1));
+        }
+        assert_eq!(refusals.logged.lock().unwrap().len(), KEPT);
+    }
+}

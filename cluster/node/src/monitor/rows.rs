@@ -1,0 +1,176 @@
+//! Lists of things as rows. The engine casts columns to the types that tables declare.
+
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, Float64Array, Int64Array, MapBuilder, RecordBatch, StringArray, StringBuilder,
+};
+use arrow::error::ArrowError;
+use rainstorm_base::time::TimestampMs;
+use rainstorm_logs::OPERATOR_SEPARATOR;
+use rainstorm_proto::client::{Checkpoint, Job};
+use rainstorm_proto::monitor::TaskMeasures;
+
+pub(super) type Rows = Result<RecordBatch, ArrowError>;
+
+/// Makes a row of each item, column by column.
+pub(super) struct Columns<'a, T> {
+    items: &'a [T],
+    columns: Vec<(&'static str, ArrayRef)>,
+}
+
+impl<'a, T> Columns<'a, T> {
+    pub(super) fn of(items: &'a [T]) -> Self {
+        Self { items, columns: Vec::new() }
+    }
+
+    pub(super) fn text<S: AsRef<str>>(self, name: &'static str, of: impl Fn(&'a T) -> S) -> Self {
+        self.optional_text(name, |item| Some(of(item)))
+    }
+
+    pub(super) fn optional_text<S: AsRef<str>>(
+        mut self,
+        name: &'static str,
+        of: impl Fn(&'a T) -> Option<S>,
+    ) -> Self {
+        self.columns.push((name, Arc::new(self.items.iter().map(of).collect::<StringArray>())));
+        self
+    }
+
+    pub(super) fn count<N: Into<u64>>(self, name: &'static str, of: fn(&T) -> N) -> Self {
+        self.number(name, &|item| i64::try_from(of(item).into()).ok())
+    }
+
+    /// Adds whole numbers, or times in milliseconds since 1970.
+    pub(super) fn number(mut self, name: &'static str, of: &dyn Fn(&T) -> Option<i64>) -> Self {
+        self.columns.push((name, Arc::new(self.items.iter().map(of).collect::<Int64Array>())));
+        self
+    }
+
+    pub(super) fn real(mut self, name: &'static str, of: fn(&T) -> f64) -> Self {
+        self.columns
+            .push((name, Arc::new(Float64Array::from_iter_values(self.items.iter().map(of)))));
+        self
+    }
+
+    pub(super) fn map<I: Iterator<Item = (&'a str, &'a str)>>(
+        mut self,
+        name: &'static str,
+        of: impl Fn(&'a T) -> I,
+    ) -> Result<Self, ArrowError> {
+        let mut maps = MapBuilder::new(None, StringBuilder::new(), StringBuilder::new());
+        for item in self.items {
+            for (key, value) in of(item) {
+                maps.keys().append_value(key);
+                maps.values().append_value(value);
+            }
+            maps.append(true)?;
+        }
+        self.columns.push((name, Arc::new(maps.finish())));
+        Ok(self)
+    }
+
+    pub(super) fn finish(self) -> Rows {
+        RecordBatch::try_from_iter(self.columns)
+    }
+}
+
+pub(super) fn jobs(jobs: &[Job]) -> Rows {
+    Columns::of(jobs)
+        .text("job_id", |job| &job.id)
+        .text("name", |job| &job.name)
+        .text("state", |job| &job.state)
+        .number("started", &|job| Some(job.started_ms))
+        .number("ended", &|job| Some(job.ended_ms).filter(|time| *time > 0))
+        .count("rows_in", |job| job.rows_in)
+        .count("rows_out", |job| job.rows_out)
+        .count("checkpoint", |job| job.epoch)
+        .count("parallelism", |job| job.parallelism)
+        .count("generation", |job| job.generation)
+        .count("attempt", |job| job.attempt)
+        .count("restarts", |job| job.restarts)
+        .optional_text("error", |job| unless_empty(&job.error))
+        .finish()
+}
+
+pub(super) fn tasks(jobs: &[Job]) -> Rows {
+    let operators = |task: &TaskMeasures| {
+        let names: Vec<_> = task.operators.iter().map(|operator| &*operator.name).collect();
+        names.join(&OPERATOR_SEPARATOR.to_string())
+    };
+    Columns::of(&all_tasks(jobs).collect::<Vec<_>>())
+        .text("job_id", |(job, _)| &job.id)
+        .count("stage", |(_, task)| task.stage)
+        .count("subtask", |(_, task)| task.subtask)
+        .count("attempt", |(job, _)| job.attempt)
+        .text("node", |(_, task)| &task.node)
+        .text("operators", |(_, task)| operators(task))
+        .count("rows_in", |(_, task)| task.rows_in)
+        .count("rows_out", |(_, task)| task.rows_out)
+        .real("busy_ms", |(_, task)| ms(task.busy_ns))
+        .real("idle_ms", |(_, task)| ms(task.idle_ns))
+        .real("back_pressured_ms", |(_, task)| ms(task.back_pressured_ns))
+        .finish()
+}
+
+pub(super) fn operators(jobs: &[Job], now: TimestampMs) -> Rows {
+    let all = all_tasks(jobs).flat_map(|(job, task)| {
+        task.operators
+            .iter()
+            .zip(0_u32..)
+            .map(move |(operator, place)| (job, task, place, operator))
+    });
+    Columns::of(&all.collect::<Vec<_>>())
+        .text("job_id", |(job, ..)| &job.id)
+        .count("stage", |(_, task, ..)| task.stage)
+        .count("ordinal", |(.., place, _)| *place)
+        .text("operator", |(.., it)| &it.name)
+        .count("subtask", |(_, task, ..)| task.subtask)
+        .text("node", |(_, task, ..)| &task.node)
+        .count("rows_in", |(.., it)| it.rows_in)
+        .count("rows_out", |(.., it)| it.rows_out)
+        .count("batches_in", |(.., it)| it.batches_in)
+        .count("batches_out", |(.., it)| it.batches_out)
+        .count("bytes_in", |(.., it)| it.bytes_in)
+        .count("bytes_out", |(.., it)| it.bytes_out)
+        .real("busy_ms", |(.., it)| ms(it.busy_ns))
+        .count("late_rows", |(.., it)| it.late_rows)
+        .count("state_bytes", |(.., it)| it.state_bytes)
+        .number("watermark", &|(.., it)| it.watermark_ms)
+        .number("lag_ms", &|(job, .., it)| {
+            Some(now - it.watermark_ms.filter(|_| job.ended_ms == 0)?)
+        })
+        .finish()
+}
+
+pub(super) fn checkpoints(jobs: &[Job]) -> Rows {
+    let all = jobs.iter().flat_map(|job| job.checkpoints.iter().map(move |it| (job, it)));
+    let state = |job: &Job, checkpoint: &Checkpoint| match &*checkpoint.error {
+        "" if checkpoint.epoch > job.epoch => "under way",
+        "" => "committed",
+        _ => "failed",
+    };
+    Columns::of(&all.collect::<Vec<_>>())
+        .text("job_id", |(job, _)| &job.id)
+        .count("epoch", |(_, it)| it.epoch)
+        .text("state", |(job, it)| state(job, it))
+        .number("triggered", &|(_, it)| Some(it.triggered_ms))
+        .count("duration_ms", |(_, it)| it.duration_ms)
+        .count("alignment_ms", |(_, it)| it.alignment_ms)
+        .count("state_bytes", |(_, it)| it.state_bytes)
+        .count("written_bytes", |(_, it)| it.written_bytes)
+        .optional_text("error", |(_, it)| unless_empty(&it.error))
+        .finish()
+}
+
+fn all_tasks(jobs: &[Job]) -> impl Iterator<Item = (&Job, &TaskMeasures)> {
+    jobs.iter().flat_map(|job| job.tasks.iter().map(move |task| (job, task)))
+}
+
+fn unless_empty(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn ms(ns: u64) -> f64 {
+    (ns / 1000) as f64 / 1e3
+}

@@ -1,0 +1,66 @@
+//! A node's rows of the tables of the system.
+
+use futures::stream::{self, BoxStream, StreamExt as _};
+use rainstorm_jobs::codec::encode_streams;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::monitor::monitor_server::{self, MonitorServer};
+use rainstorm_proto::monitor::{TableReply, TableRequest};
+use rainstorm_sql::show::members::table_of_members;
+use tonic::{Request, Response, Status};
+
+use super::Monitor;
+use super::rows::{self, Columns, Rows};
+
+impl Monitor {
+    /// Returns the service to be served at the node's address.
+    pub(crate) fn service(&self) -> MonitorServer<Self> {
+        MonitorServer::new(self.clone()).max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    async fn rows(&self, table: &str) -> Result<Rows, Status> {
+        let leader = || self.leader().ok_or_else(|| Status::unavailable("it does not lead"));
+        Ok(match table {
+            "members" => table_of_members(&leader()?.members()),
+            "jobs" => rows::jobs(&leader()?.jobs()),
+            "tasks" => rows::tasks(&leader()?.jobs()),
+            "operators" => rows::operators(&leader()?.jobs(), self.node.clock.now_ms()),
+            "checkpoints" => rows::checkpoints(&leader()?.jobs()),
+            "chunks" => self.chunk_rows(),
+            "metrics" => self.metric_rows().await,
+            _ => return Err(Status::not_found(format!("the system has no table '{table}'"))),
+        })
+    }
+
+    fn chunk_rows(&self) -> Rows {
+        Columns::of(&self.chunks.list())
+            .text("node", |_| &self.node.name)
+            .text("hash", |(id, _)| id.to_string())
+            .count("size", |(_, length)| *length)
+            .finish()
+    }
+
+    async fn metric_rows(&self) -> Rows {
+        Columns::of(&self.samples().await)
+            .text("node", |_| &self.node.name)
+            .text("name", |sample| format!("rainstorm_{}", sample.name))
+            .text("kind", |sample| if sample.counter().is_some() { "counter" } else { "gauge" })
+            .map("labels", |sample| sample.labels.iter().map(|(key, value)| (*key, &**value)))?
+            .real("value", |sample| sample.value)
+            .finish()
+    }
+}
+
+#[tonic::async_trait]
+impl monitor_server::Monitor for Monitor {
+    type TableStream = BoxStream<'static, Result<TableReply, Status>>;
+
+    async fn table(
+        &self,
+        request: Request<TableRequest>,
+    ) -> Result<Response<Self::TableStream>, Status> {
+        let rows = self.rows(&request.get_ref().name).await?;
+        let rows = rows.map_err(|error| Status::internal(error.to_string()))?;
+        let pieces = encode_streams(&rows).map_err(|error| Status::internal(error.to_string()))?;
+        Ok(Response::new(stream::iter(pieces).map(|rows| Ok(TableReply { rows })).boxed()))
+    }
+}

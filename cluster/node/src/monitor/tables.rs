@@ -1,0 +1,111 @@
+//! Tables of the schema `rainstorm`. Where rows may be missing a query fails: a wrong count is worse than none.
+
+use std::io::Cursor;
+use std::time::Duration;
+
+use arrow::array::RecordBatch;
+use arrow::ipc::reader::StreamReader;
+use futures::TryFutureExt as _;
+use futures::future::try_join_all;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use object_store::ObjectMeta;
+use rainstorm_engine::batch::TARGET_BATCH_ROWS;
+use rainstorm_engine::storage::{SystemRows, SystemScan, SystemTables};
+use rainstorm_engine::{Error, Result};
+use rainstorm_logs::distributed::is_gone;
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::connection;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::monitor::TableRequest;
+use rainstorm_proto::monitor::monitor_client::MonitorClient;
+use tonic::{Request, Status};
+
+use super::log_table;
+use super::rows::Columns;
+use crate::context::Context;
+
+/// How long a node may take to begin with its rows.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a query waits for a silent node to answer or to be declared dead.
+pub(super) const VERDICT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time between two attempts meanwhile.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Reads them as one node reaches the others.
+#[derive(Debug)]
+pub(crate) struct ClusterTables(pub(crate) Context);
+
+impl SystemTables for ClusterTables {
+    fn read(&self, scan: SystemScan) -> BoxStream<'static, Result<SystemRows>> {
+        let rows = match &*scan.table {
+            "logs" => return log_table::read(self.0.clone(), &scan),
+            "files" => self.0.files.list(None).chunks(TARGET_BATCH_ROWS).map(file_rows).boxed(),
+            _ => {
+                let all = gather(self.0.clone(), scan.table);
+                all.map_ok(|all| stream::iter(all).map(Ok)).try_flatten_stream().boxed()
+            }
+        };
+        rows.map_ok(|rows| SystemRows { rows, position: None, watermark: None, skipped: 0 }).boxed()
+    }
+}
+
+fn file_rows(files: Vec<object_store::Result<ObjectMeta>>) -> Result<RecordBatch> {
+    let files: object_store::Result<Vec<_>> = files.into_iter().collect();
+    Columns::of(&files.map_err(|error| Error::storage("list all files", error))?)
+        .text("path", |file| format!("/{}", file.location))
+        .count("size", |file| file.size)
+        .number("modified", &|file| Some(file.last_modified.timestamp_millis()))
+        .optional_text("etag", |file| file.e_tag.as_ref())
+        .finish()
+        .map_err(|error| Error::compute("list all files", error))
+}
+
+/// Asks each node for what is its own, and the master that leads for the rest.
+async fn gather(node: Context, table: String) -> Result<Vec<RecordBatch>> {
+    if !["metrics", "chunks"].contains(&&*table) {
+        return ask("the leading master", node.leader.get().1, &table).await;
+    }
+    let mut members = node.members.list();
+    members.retain(|member| !is_gone(member));
+    let asked = members.into_iter().map(|member| ask_member(&node, member, &table));
+    Ok(try_join_all(asked).await?.concat())
+}
+
+/// Returns a member's rows. A member that dies has none, and only the membership can tell that it has died.
+async fn ask_member(node: &Context, member: MemberStatus, table: &str) -> Result<Vec<RecordBatch>> {
+    let connection = connection(&member.address, &node.caller);
+    let connection =
+        connection.map_err(|error| missing(table, &member.name, &error.to_string()))?;
+    let deadline = node.clock.instant() + VERDICT_TIMEOUT;
+    let is_member =
+        |it: &MemberStatus| it.uuid == member.uuid && it.address == member.address && !is_gone(it);
+    loop {
+        match ask(&member.name, connection.clone(), table).await {
+            Err(_) if !node.members.list().iter().any(is_member) => return Ok(Vec::new()),
+            Err(_) if node.clock.instant() < deadline => node.clock.sleep(RETRY_INTERVAL).await,
+            answer => return answer,
+        }
+    }
+}
+
+async fn ask(who: &str, connection: Connection, table: &str) -> Result<Vec<RecordBatch>> {
+    let failed = |status: Status| missing(table, who, status.message());
+    let mut client = MonitorClient::new(connection).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let mut request = Request::new(TableRequest { name: table.to_owned() });
+    request.set_timeout(ANSWER_TIMEOUT);
+    let mut replies = client.table(request).await.map_err(failed)?.into_inner();
+    let mut all = Vec::new();
+    while let Some(reply) = replies.message().await.map_err(failed)? {
+        let rows = StreamReader::try_new(Cursor::new(reply.rows), None);
+        let rows = rows.and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        all.extend(rows.map_err(|error| Error::compute(format!("read rainstorm.{table}"), error))?);
+    }
+    Ok(all)
+}
+
+/// Says why a node's rows of a table are missing.
+pub(super) fn missing(table: &str, node: &str, why: &str) -> Error {
+    Error::io(format!("read rainstorm.{table} of {node}"), std::io::Error::other(why))
+}

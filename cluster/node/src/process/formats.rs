@@ -1,0 +1,30 @@
+//! The versions of the small text files in a data directory.
+//!
+//! Their readers skip lines that they do not understand, and their writers replace them. So a node checks all of them
+//! before it starts. Version 1 of each is written without a header.
+
+use std::path::Path;
+
+use rainstorm_base::format::Format;
+use rainstorm_engine::Error;
+
+const FILES: [(&str, Format); 6] = [
+    ("masters", Format::new("masters", 1)),
+    ("original", Format::new("original", 1)),
+    ("sdfs/records/original", Format::new("original", 1)),
+    ("sdfs/voters", Format::new("voters", 1)),
+    ("logs/archived", Format::new("archived", 1)),
+    ("logs/followed", Format::new("followed", 1)),
+];
+
+/// Refuses a data directory in which one of the files has a newer format.
+pub(super) fn check(directory: &Path) -> Result<(), Error> {
+    for (name, format) in FILES {
+        let path = directory.join(name);
+        // All of them are optional.
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        let refuse = |newer| Error::Invalid(format!("cannot read {}: {newer}", path.display()));
+        format.check_header(&bytes).map_err(refuse)?;
+    }
+    Ok(())
+}

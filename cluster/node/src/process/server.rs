@@ -1,0 +1,141 @@
+//! Where a node listens, and what it serves there.
+
+use std::net::SocketAddr;
+
+use rainstorm_engine::Error;
+use rainstorm_net::accept;
+use rainstorm_net::dial::FRAME_BYTES_MAX;
+use rainstorm_net::key::ClusterKey;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::chunks::chunks_server;
+use rainstorm_proto::files::files_server;
+use rainstorm_proto::masters::masters_server;
+use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
+use rainstorm_sql as master;
+use rainstorm_worker::Worker;
+use tokio::net::{TcpListener, UdpSocket};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::service::InterceptorLayer;
+use tonic::transport::Server;
+
+use super::logging::Logging;
+use crate::Config;
+use crate::monitor::{Monitor, http};
+
+/// How many ports are tried where any will do.
+const PORT_TRIES: u32 = 100;
+
+pub(super) struct Listeners {
+    services: TcpListener,
+    metrics: Option<TcpListener>,
+}
+
+impl Listeners {
+    /// Opens them, and the socket for gossip.
+    pub(super) async fn bind(config: &Config) -> Result<(Self, UdpSocket), Error> {
+        let (services, socket) = bind(config.listen).await?;
+        let metrics = match config.metrics_listen {
+            Some(at) => Some(TcpListener::bind(at).await.map_err(|error| failed(at, error))?),
+            None => None,
+        };
+        Ok((Self { services, metrics }, socket))
+    }
+
+    /// Answers questions about the node's health while it looks for its cluster.
+    pub(super) async fn while_joining<T>(&self, look: impl Future<Output = T>) -> T {
+        let serve = async {
+            if let Some(listener) = &self.metrics {
+                http::serve_joining(listener).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+        found = look => found,
+        never = serve => never,
+        }
+    }
+
+    /// Returns where others find the node.
+    pub(super) fn address(&self, config: &Config) -> Result<String, Error> {
+        let address = self.services.local_addr().map_err(|error| failed(config.listen, error))?;
+        Ok(config.advertise.clone().unwrap_or_else(|| address.to_string()))
+    }
+}
+
+fn failed(listen: SocketAddr, error: std::io::Error) -> Error {
+    Error::io(format!("listen on {listen}"), error)
+}
+
+/// Opens the two sockets of a node, for its services and for gossip, at one port. Where any will do, one
+/// is found that is free for both.
+async fn bind(listen: SocketAddr) -> Result<(TcpListener, UdpSocket), Error> {
+    let mut tries = PORT_TRIES;
+    loop {
+        let listener = TcpListener::bind(listen).await.map_err(|error| failed(listen, error))?;
+        let address = listener.local_addr().map_err(|error| failed(listen, error))?;
+        match UdpSocket::bind(address).await {
+            Ok(socket) => return Ok((listener, socket)),
+            Err(_) if listen.port() == 0 && tries > 0 => tries -= 1,
+            Err(error) => return Err(failed(address, error)),
+        }
+    }
+}
+
+/// Serves what the parts of a node do for others.
+pub(super) fn serve(
+    parts: Monitor,
+    log: &Logging,
+    Listeners { services: listener, metrics }: Listeners,
+    stop: CancellationToken,
+) -> Result<JoinHandle<()>, Error> {
+    let (context, gossip) = (&parts.node, &parts.gossip);
+    let masters = parts.files.clone().map(|files| {
+        masters_server::MastersServer::new(MastersServer(files))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    });
+    let files = parts.files.clone().map(|files| {
+        files_server::FilesServer::new(FilesServer::new(files))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    });
+    let chunks = chunks_server::ChunksServer::new(ChunksServer(parts.chunks.clone()))
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
+    let (caller, refusals) = (context.caller.clone(), gossip.refusals().clone());
+    let key = caller.key().map(ClusterKey::of_server).transpose();
+    let key = key.map_err(|error| Error::Internal(error.to_string()))?;
+    let guard = refusals.clone();
+    let server = rainstorm_net::listen::tuned(Server::builder())
+        .accept_http1(true)
+        .max_frame_size(FRAME_BYTES_MAX)
+        .layer(InterceptorLayer::new(move |request| guard.guard(&caller, request)))
+        .add_routes(http::routes(parts.clone()))
+        .add_service(parts.service())
+        .add_service(gossip.service())
+        .add_service(chunks)
+        .add_service(log.service(context))
+        .add_optional_service(files)
+        .add_optional_service(masters)
+        .add_optional_service(parts.current.clone().map(master::client_service))
+        .add_optional_service(parts.current.clone().map(master::session_service))
+        .add_optional_service(parts.current.clone().map(master::worker_service))
+        .add_optional_service(parts.worker.as_ref().map(Worker::service));
+    let stopped = stop.cancelled_owned();
+    Ok(tokio::spawn(async move {
+        let metrics = metrics.map(|listener| tokio::spawn(http::serve(parts, listener)));
+        let _metrics = metrics.map(AbortOnDropHandle::new);
+        let served = if let Some(key) = key {
+            let connections = accept::sealed(listener, key, refusals);
+            server.serve_with_incoming_shutdown(connections, stopped).await
+        } else {
+            let connections = accept::open(listener, refusals);
+            server.serve_with_incoming_shutdown(connections, stopped).await
+        };
+        if let Err(error) = served {
+            tracing::error!(error = %error, "the node's server ended");
+        }
+    }))
+}

@@ -1,0 +1,52 @@
+//! A node's worker.
+
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_jobs::codec;
+use rainstorm_worker::{GrpcMaster, Worker, WorkerConfig};
+
+use crate::context::Context;
+
+/// A worker, and its way to the master.
+pub(super) struct Working {
+    name: String,
+    worker: Worker,
+    master: GrpcMaster,
+}
+
+impl Working {
+    /// Makes a worker that runs nothing yet.
+    ///
+    /// # Errors
+    /// `Io` where threads cannot be started.
+    pub(super) fn new(context: &Context, slots: usize) -> Result<Self> {
+        let master = GrpcMaster::new(context.leader.clone());
+        let config = WorkerConfig {
+            id: context.name.clone(),
+            slots,
+            state: Arc::clone(&context.files),
+            connectors: context.connectors()?,
+            functions: codec::functions(&context.clock),
+            caller: context.caller.clone(),
+        };
+        let worker = Worker::new(config, Arc::new(master.clone()))?;
+        Ok(Self { name: context.name.clone(), worker, master })
+    }
+
+    pub(super) fn worker(&self) -> Worker {
+        self.worker.clone()
+    }
+
+    /// Has the tasks here move to other workers.
+    pub(super) async fn drain(&self) {
+        if let Err(status) = self.master.drain(&self.name).await {
+            tracing::warn!(error = %status, "tasks do not move to other workers");
+        }
+    }
+
+    /// Stops all tasks.
+    pub(super) async fn shut_down(self) {
+        self.worker.shut_down().await;
+    }
+}

@@ -1,0 +1,171 @@
+//! The part of the log that is kept in memory.
+
+use std::collections::VecDeque;
+
+use crate::message::{Content, Entry, Group, Index, Position, Term};
+
+/// Entries behind a position, up to which the log is known by other means.
+#[derive(Debug, Clone)]
+pub(crate) struct Entries {
+    base: Position,
+    kept: VecDeque<Entry>,
+    /// Who decided at the base, and each group since, with its entry.
+    groups: Vec<(Index, Group)>,
+    /// Of all entries.
+    bytes: usize,
+}
+
+impl Entries {
+    pub(crate) fn new(base: Position, group: Group) -> Self {
+        Self { base, kept: VecDeque::new(), groups: vec![(base.index, group)], bytes: 0 }
+    }
+
+    /// Returns where the entries begin.
+    pub(crate) fn base(&self) -> Position {
+        self.base
+    }
+
+    pub(crate) fn last(&self) -> Position {
+        self.kept.back().map_or(self.base, |entry| entry.at)
+    }
+
+    /// Returns the group that decides, and the entry that made it.
+    pub(crate) fn group(&self) -> (&Group, Index) {
+        let (index, group) = self.groups.last().expect("there is one at the base");
+        (group, *index)
+    }
+
+    /// Returns who decided when an entry was the last.
+    pub(crate) fn group_at(&self, index: Index) -> &Group {
+        let later = self.groups.partition_point(|(since, _)| *since <= index);
+        &self.groups[later.saturating_sub(1)].1
+    }
+
+    /// Returns the term of an entry that is here, or of that at the base.
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
+        if index == self.base.index {
+            return Some(self.base.term);
+        }
+        self.get(index).map(|entry| entry.at.term)
+    }
+
+    fn get(&self, index: Index) -> Option<&Entry> {
+        let place = index.checked_sub(self.base.index + 1)?;
+        self.kept.get(usize::try_from(place).ok()?)
+    }
+
+    /// Returns the entries from one to another.
+    pub(crate) fn range(&self, from: Index, to: Index) -> Vec<Entry> {
+        (from..=to).map_while(|index| self.get(index)).cloned().collect()
+    }
+
+    /// Returns entries from one on, which together have about `bytes_max`, and at least one if there is any.
+    pub(crate) fn some(&self, from: Index, bytes_max: usize) -> Vec<Entry> {
+        let mut left = Some(bytes_max);
+        (from..)
+            .map_while(|index| self.get(index))
+            .take_while(|entry| {
+                let takes = left.is_some();
+                left = left.and_then(|left| left.checked_sub(entry.content.size()));
+                takes
+            })
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the last entry that is of an earlier term than the one at `index`.
+    pub(crate) fn before_term_of(&self, index: Index) -> Index {
+        let term = self.term_at(index);
+        let earlier = |index: &Index| self.term_at(*index) != term;
+        (self.base.index..index).rev().find(earlier).unwrap_or(self.base.index)
+    }
+
+    /// Appends an entry that comes next.
+    pub(crate) fn push(&mut self, entry: Entry) {
+        debug_assert_eq!(entry.at.index, self.last().index + 1, "entries have no gaps");
+        if let Content::Group(group) = &entry.content {
+            self.groups.push((entry.at.index, group.clone()));
+        }
+        self.bytes += entry.content.size();
+        self.kept.push_back(entry);
+    }
+
+    /// Takes an entry and all behind it away.
+    pub(crate) fn cut_from(&mut self, index: Index) {
+        let cut = self.kept.drain((index - self.base.index - 1) as usize..);
+        self.bytes -= cut.map(|entry| entry.content.size()).sum::<usize>();
+        self.groups.retain(|(since, _)| *since < index || *since == self.base.index);
+    }
+
+    /// Returns up to where entries are more than `kept_bytes` allow. Where they are, half of it is kept, so that
+    /// this is seldom.
+    pub(crate) fn excess(&self, kept_bytes: usize) -> Option<Index> {
+        if self.kept.is_empty() || self.bytes <= kept_bytes && kept_bytes > 0 {
+            return None;
+        }
+        let mut left = self.bytes;
+        let has_too_much = |entry: &&Entry| {
+            let before = left;
+            left -= entry.content.size();
+            kept_bytes == 0 || before > kept_bytes / 2
+        };
+        self.kept.iter().take_while(has_too_much).last().map(|entry| entry.at.index)
+    }
+
+    /// Moves the base up to an entry that is here. What came before it is gone.
+    pub(crate) fn forget_up_to(&mut self, index: Index) {
+        let Some(term) = self.term_at(index) else { return };
+        let group = self.group_at(index).clone();
+        let gone = self.kept.drain(..(index - self.base.index) as usize);
+        self.bytes -= gone.map(|entry| entry.content.size()).sum::<usize>();
+        self.base = Position { term, index };
+        self.groups.retain(|(since, _)| *since > index);
+        self.groups.insert(0, (index, group));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use uuid::Uuid;
+
+    use super::*;
+
+    fn filled(terms: &[Term]) -> Entries {
+        let mut entries =
+            Entries::new(Position { term: 1, index: 10 }, Group::of(Uuid::from_u128(1)));
+        for (index, term) in (11..).zip(terms) {
+            let content = Content::Command(Bytes::from(vec![0; 100]));
+            entries.push(Entry { at: Position { term: *term, index }, content });
+        }
+        entries
+    }
+
+    #[test]
+    fn parts_of_a_log_are_found_by_index_and_size() {
+        let entries = filled(&[1, 1, 2, 2, 4]);
+        assert_eq!((entries.term_at(9), entries.term_at(10)), (None, Some(1)));
+        assert_eq!((entries.term_at(13), entries.term_at(16)), (Some(2), None));
+        assert_eq!(entries.some(12, 150).len(), 2);
+        assert_eq!(entries.some(12, 0).len(), 1);
+        assert_eq!(entries.some(16, 100), []);
+        assert_eq!((entries.before_term_of(15), entries.before_term_of(14)), (14, 12));
+        assert_eq!(entries.before_term_of(12), 10);
+    }
+
+    #[test]
+    fn the_group_is_that_of_the_last_entry_which_names_one() {
+        let group = |node| Group::of(Uuid::from_u128(node));
+        let mut entries = filled(&[1, 1]);
+        for (index, node) in [(13, 2), (14, 3)] {
+            let at = Position { term: 1, index };
+            entries.push(Entry { at, content: Content::Group(group(node)) });
+        }
+        assert_eq!(entries.group(), (&group(3), 14));
+        assert_eq!((entries.group_at(12), entries.group_at(13)), (&group(1), &group(2)));
+        entries.cut_from(14);
+        assert_eq!(entries.group(), (&group(2), 13));
+        entries.forget_up_to(13);
+        assert_eq!((entries.group(), entries.last().index), ((&group(2), 13), 13));
+    }
+}

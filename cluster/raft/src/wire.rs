@@ -1,0 +1,173 @@
+//! Entries, groups, ballots and messages as they are written.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use rainstorm_base::format::{Format, NewerFormat};
+use rainstorm_proto::{log as proto, masters};
+use uuid::Uuid;
+
+use crate::{Ballot, Content, Entry, Group, Kind, Message, Position};
+
+const ENTRY_FORMAT: Format = Format::new("Raft entry", 1);
+
+pub fn bytes(node: Uuid) -> Bytes {
+    Bytes::copy_from_slice(node.as_bytes())
+}
+
+impl From<Position> for proto::Position {
+    fn from(Position { term, index }: Position) -> Self {
+        Self { term, index }
+    }
+}
+
+impl From<proto::Position> for Position {
+    fn from(proto::Position { term, index }: proto::Position) -> Self {
+        Self { term, index }
+    }
+}
+
+impl From<Ballot> for proto::Ballot {
+    fn from(Ballot { term, vote }: Ballot) -> Self {
+        Self { term, vote: vote.map(bytes).unwrap_or_default() }
+    }
+}
+
+impl From<proto::Ballot> for Ballot {
+    fn from(proto::Ballot { term, vote }: proto::Ballot) -> Self {
+        Self { term, vote: Uuid::from_slice(&vote).ok() }
+    }
+}
+
+impl From<&Group> for proto::Group {
+    fn from(Group { voters, learners }: &Group) -> Self {
+        let all = |nodes: &BTreeSet<Uuid>| nodes.iter().copied().map(bytes).collect();
+        Self { voters: all(voters), learners: all(learners) }
+    }
+}
+
+/// Reads a group; `None` where it names something that is no node.
+pub fn group(group: &proto::Group) -> Option<Group> {
+    let all = |nodes: &[Bytes]| -> Option<BTreeSet<Uuid>> {
+        nodes.iter().map(|node| Uuid::from_slice(node).ok()).collect()
+    };
+    Some(Group { voters: all(&group.voters)?, learners: all(&group.learners)? })
+}
+
+impl From<&Entry> for proto::Entry {
+    fn from(entry: &Entry) -> Self {
+        use proto::entry::Content as Written;
+        let content = match &entry.content {
+            Content::Begin => None,
+            Content::Group(group) => Some(Written::Group(group.into())),
+            Content::Command(bytes) => Some(Written::Command(bytes.clone())),
+        };
+        Self { at: Some(entry.at.into()), content, ..Self::default() }
+    }
+}
+
+/// Refuses entries of a newer format. Their content would be dropped, and they would be read as empty entries.
+pub fn check_entries(entries: &[proto::Entry]) -> Result<(), NewerFormat> {
+    entries.iter().try_for_each(|entry| ENTRY_FORMAT.check(entry.version))
+}
+
+/// Reads an entry that has passed [`check_entries`]; `None` if it is malformed.
+pub fn entry(entry: proto::Entry) -> Option<Entry> {
+    use proto::entry::Content as Written;
+    let content = match entry.content {
+        None => Content::Begin,
+        Some(Written::Group(found)) => Content::Group(group(&found)?),
+        Some(Written::Command(bytes)) => Content::Command(bytes),
+    };
+    Some(Entry { at: entry.at?.into(), content })
+}
+
+/// Writes what a node tells another.
+pub fn message_to_wire(from: Uuid, message: &Message) -> masters::LogMessage {
+    use masters::log_message::Kind as Written;
+    let kind = match &message.kind {
+        Kind::Ask { preliminary, last } => {
+            Written::Ask(masters::Ask { preliminary: *preliminary, last: Some((*last).into()) })
+        }
+        Kind::Vote { preliminary, granted } => {
+            Written::Vote(masters::Vote { preliminary: *preliminary, granted: *granted })
+        }
+        Kind::Append { before, entries, committed, round } => Written::Append(masters::Append {
+            before: Some((*before).into()),
+            entries: entries.iter().map(Into::into).collect(),
+            committed: *committed,
+            round: *round,
+        }),
+        Kind::Behind { round } => Written::Behind(*round),
+        Kind::Appended { result, round } => Written::Appended(masters::Appended {
+            matches: result.is_ok(),
+            index: result.unwrap_or_else(|index| index),
+            round: *round,
+        }),
+        Kind::AskRead { read } => Written::AskRead(*read),
+        Kind::Read { read, index } => Written::Read(masters::Read { read: *read, index: *index }),
+        Kind::TakeOver => Written::TakeOver(masters::TakeOver {}),
+    };
+    masters::LogMessage { from: bytes(from), term: message.term, kind: Some(kind), space: None }
+}
+
+/// Reads what a node tells this one; `None` where it makes no sense.
+pub fn message_from_wire(message: masters::LogMessage) -> Option<(Uuid, Message)> {
+    use masters::log_message::Kind as Written;
+    let masters::LogMessage { from, term, kind, .. } = message;
+    let kind = match kind? {
+        Written::Ask(masters::Ask { preliminary, last }) => {
+            Kind::Ask { preliminary, last: last.unwrap_or_default().into() }
+        }
+        Written::Vote(masters::Vote { preliminary, granted }) => {
+            Kind::Vote { preliminary, granted }
+        }
+        Written::Append(masters::Append { before, entries, committed, round }) => {
+            let before: Position = before.unwrap_or_default().into();
+            let entries: Vec<Entry> = entries.into_iter().map(entry).collect::<Option<_>>()?;
+            let follow = (before.index + 1..).zip(&entries).all(|(index, it)| it.at.index == index);
+            follow.then_some(Kind::Append { before, entries, committed, round })?
+        }
+        Written::Behind(round) => Kind::Behind { round },
+        Written::Appended(masters::Appended { matches, index, round }) => {
+            Kind::Appended { result: if matches { Ok(index) } else { Err(index) }, round }
+        }
+        Written::AskRead(read) => Kind::AskRead { read },
+        Written::Read(masters::Read { read, index }) => Kind::Read { read, index },
+        Written::TakeOver(_) => Kind::TakeOver,
+    };
+    Some((Uuid::from_slice(&from).ok()?, Message { term, kind }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_are_read_as_they_were_written() {
+        let at = |index| Position { term: 3, index };
+        let voters = BTreeSet::from([Uuid::from_u128(1), Uuid::from_u128(2)]);
+        let group = Group { voters, learners: BTreeSet::from([Uuid::from_u128(3)]) };
+        let entries = vec![
+            Entry { at: at(6), content: Content::Begin },
+            Entry { at: at(7), content: Content::Group(group) },
+            Entry { at: at(8), content: Content::Command(Bytes::from_static(b"x")) },
+        ];
+        let kinds = [
+            Kind::Ask { preliminary: true, last: at(4) },
+            Kind::Vote { preliminary: false, granted: true },
+            Kind::Append { before: at(5), entries, committed: 5, round: 2 },
+            Kind::Behind { round: 2 },
+            Kind::Appended { result: Ok(4), round: 2 },
+            Kind::Appended { result: Err(4), round: 2 },
+            Kind::AskRead { read: 9 },
+            Kind::Read { read: 9, index: 8 },
+            Kind::TakeOver,
+        ];
+        for kind in kinds {
+            let (from, message) = (Uuid::from_u128(7), Message { term: 4, kind });
+            let written = message_to_wire(from, &message);
+            assert_eq!(message_from_wire(written), Some((from, message)));
+        }
+    }
+}

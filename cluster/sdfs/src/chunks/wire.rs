@@ -1,0 +1,200 @@
+//! Epochs and inventories in messages.
+
+use bytes::Bytes;
+use rainstorm_proto::chunks as proto;
+use rainstorm_raft::wire::bytes;
+use uuid::Uuid;
+
+use crate::records::record::ChunkRef;
+use crate::ring::chord::{Host, Message};
+use crate::ring::epoch::{Disk, Epoch, Node, State};
+use crate::ring::inventory::Digest;
+use crate::ring::inventory::comparison::{Answer, Summary};
+use crate::ring::keys::KeyRange;
+
+pub(crate) fn epoch_to_wire(epoch: &Epoch) -> proto::Epoch {
+    let node = |(uuid, node): (&Uuid, &Node)| proto::Node {
+        node: bytes(*uuid),
+        state: match node.state {
+            State::Active => proto::State::Active,
+            State::Down => proto::State::Down,
+            State::Leaving => proto::State::Leaving,
+        }
+        .into(),
+        zone: node.disk.zone.to_string(),
+        weight: u32::from(node.disk.weight),
+    };
+    proto::Epoch {
+        number: epoch.number,
+        replicas: epoch.replicas as u32,
+        nodes: epoch.nodes.iter().map(node).collect(),
+    }
+}
+
+/// Reads an epoch, unless it is malformed or has a state that this release does not know.
+pub fn epoch(epoch: proto::Epoch) -> Option<Epoch> {
+    let node = |node: proto::Node| {
+        let state = match proto::State::try_from(node.state).ok()? {
+            proto::State::Active => State::Active,
+            proto::State::Down => State::Down,
+            proto::State::Leaving => State::Leaving,
+        };
+        let disk = Disk { zone: node.zone.into(), weight: node.weight.try_into().ok()? };
+        Some((Uuid::from_slice(&node.node).ok()?, Node { state, disk }))
+    };
+    let proto::Epoch { number, replicas, nodes } = epoch;
+    let nodes = nodes.into_iter().map(node).collect::<Option<_>>()?;
+    Some(Epoch { number, replicas: replicas as usize, nodes })
+}
+
+pub(crate) fn summary_to_wire(summary: &Summary) -> proto::Summary {
+    let Summary { range, digest } = summary;
+    proto::Summary {
+        first: range.first(),
+        last: range.last(),
+        digest: Some(digest_to_wire(digest)),
+    }
+}
+
+/// Reads what a node says of its chunks, unless that makes no sense.
+pub(crate) fn summary(summary: proto::Summary) -> Option<Summary> {
+    let proto::Summary { first, last, digest } = summary;
+    Some(Summary { range: KeyRange::new(first, last)?, digest: self::digest(&digest?)? })
+}
+
+fn digest_to_wire(digest: &Digest) -> proto::Digest {
+    let sum = Bytes::copy_from_slice(&digest.sum.to_be_bytes());
+    proto::Digest { chunks: digest.chunks, sum }
+}
+
+fn digest(digest: &proto::Digest) -> Option<Digest> {
+    let sum = u128::from_be_bytes(digest.sum.as_ref().try_into().ok()?);
+    Some(Digest { chunks: digest.chunks, sum })
+}
+
+pub(crate) fn answer_to_wire(answer: Answer) -> proto::Answer {
+    use proto::answer::Kind;
+    let kind = match answer {
+        Answer::Same => None,
+        Answer::Parts(parts) => Some(Kind::Parts(proto::Digests {
+            digests: parts.iter().map(digest_to_wire).collect(),
+        })),
+        Answer::Chunks(chunks) => {
+            let held = |(hash, length): ([u8; 32], u32)| proto::HeldChunk {
+                hash: Bytes::copy_from_slice(&hash),
+                length,
+            };
+            Some(Kind::Chunks(proto::Held { chunks: chunks.into_iter().map(held).collect() }))
+        }
+    };
+    proto::Answer { kind }
+}
+
+pub(crate) fn held_chunk(chunk: &ChunkRef) -> proto::HeldChunk {
+    proto::HeldChunk { hash: Bytes::copy_from_slice(chunk.id.as_bytes()), length: chunk.length }
+}
+
+/// Reads an answer, unless it is none.
+pub(crate) fn answer(answer: proto::Answer) -> Option<Answer> {
+    use proto::answer::Kind;
+    Some(match answer.kind {
+        None => Answer::Same,
+        Some(Kind::Parts(parts)) => {
+            Answer::Parts(parts.digests.iter().map(digest).collect::<Option<_>>()?)
+        }
+        Some(Kind::Chunks(held)) => {
+            let chunk = |chunk: proto::HeldChunk| {
+                Some((chunk.hash.as_ref().try_into().ok()?, chunk.length))
+            };
+            Answer::Chunks(held.chunks.into_iter().map(chunk).collect::<Option<_>>()?)
+        }
+    })
+}
+
+pub(crate) fn host_to_wire(host: &Host) -> proto::Host {
+    proto::Host {
+        node: bytes(host.uuid),
+        address: host.address.to_string(),
+        points: u32::from(host.points),
+    }
+}
+
+/// Reads hosts of a ring; what is none is left out.
+pub(crate) fn hosts_from_wire(hosts: Vec<proto::Host>) -> Vec<Host> {
+    hosts.into_iter().filter_map(host).collect()
+}
+
+fn host(host: proto::Host) -> Option<Host> {
+    let proto::Host { node, address, points } = host;
+    let uuid = Uuid::from_slice(&node).ok()?;
+    Some(Host { uuid, address: address.into(), points: points.try_into().ok()? })
+}
+
+pub(crate) fn message_to_wire(from: proto::Host, message: Message) -> proto::RingMessage {
+    use proto::ring_message::Kind;
+    let hosts = |hosts: Vec<Host>| hosts.iter().map(host_to_wire).collect();
+    let kind = match message {
+        Message::Find { search, key } => Kind::Find(proto::FindKey { search, key }),
+        Message::Near { search, hosts: near } => {
+            Kind::Near(proto::NearKey { search, hosts: hosts(near) })
+        }
+        Message::Greet => Kind::Greet(proto::Greet {}),
+        Message::Greeted { neighbours } => Kind::Greeted(proto::Hosts { hosts: hosts(neighbours) }),
+        Message::Leave { neighbours } => Kind::Leave(proto::Hosts { hosts: hosts(neighbours) }),
+    };
+    proto::RingMessage { from: Some(from), kind: Some(kind) }
+}
+
+/// Reads what a host says, and who it is, unless that is nothing.
+pub(crate) fn message_from_wire(message: proto::RingMessage) -> Option<(Host, Message)> {
+    use proto::ring_message::Kind;
+    let from = host(message.from?)?;
+    let message = match message.kind? {
+        Kind::Find(proto::FindKey { search, key }) => Message::Find { search, key },
+        Kind::Near(proto::NearKey { search, hosts }) => {
+            Message::Near { search, hosts: hosts_from_wire(hosts) }
+        }
+        Kind::Greet(proto::Greet {}) => Message::Greet,
+        Kind::Greeted(all) => Message::Greeted { neighbours: hosts_from_wire(all.hosts) },
+        Kind::Leave(all) => Message::Leave { neighbours: hosts_from_wire(all.hosts) },
+    };
+    Some((from, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_hosts_say_is_read_as_it_was_said() {
+        let host = |number: u128| Host {
+            uuid: Uuid::from_u128(number),
+            address: "h:1".into(),
+            points: 128,
+        };
+        let hosts = || vec![host(1), host(2)];
+        for message in [
+            Message::Find { search: 3, key: 4 },
+            Message::Near { search: 3, hosts: hosts() },
+            Message::Greet,
+            Message::Greeted { neighbours: hosts() },
+            Message::Leave { neighbours: Vec::new() },
+        ] {
+            let wire = message_to_wire(host_to_wire(&host(9)), message.clone());
+            assert_eq!(message_from_wire(wire), Some((host(9), message)));
+        }
+        assert_eq!(message_from_wire(proto::RingMessage::default()), None);
+    }
+
+    #[test]
+    fn inventories_are_compared_as_they_were_told() {
+        let digest = Digest { chunks: 3, sum: u128::MAX - 5 };
+        let summary = Summary { range: KeyRange::ALL, digest };
+        assert_eq!(self::summary(summary_to_wire(&summary)), Some(summary));
+        let answers =
+            [Answer::Same, Answer::Parts(vec![digest; 2]), Answer::Chunks(vec![([7; 32], 9)])];
+        for answer in answers {
+            assert_eq!(self::answer(answer_to_wire(answer.clone())), Some(answer));
+        }
+    }
+}

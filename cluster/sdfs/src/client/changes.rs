@@ -1,0 +1,100 @@
+//! What `object_store` has no words for: appending to files, and watching them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use object_store::{Error, Result};
+use rainstorm_proto::files as proto;
+use tonic::Streaming;
+
+use super::remote::{RemoteStore, request_id};
+use super::wire::{change_from_proto, error, is_transient};
+use crate::Change;
+
+impl RemoteStore {
+    /// Adds up to 1 MiB at the end of a file, in one piece and exactly once, and makes the file where there is none.
+    /// It comes behind all appends that had returned before, so a writer that waits for each keeps its order.
+    ///
+    /// # Errors
+    /// `Generic` where it is too long, the disk is full or no master answers. In the last case it may have been
+    /// done, or still be.
+    pub async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
+        let (request_id, issued_after) = (request_id(), self.issued_after().await?);
+        let request =
+            proto::AppendRequest { path: path.to_string(), data, request_id, issued_after };
+        let appended = self.ask(|mut client| {
+            let request = request.clone();
+            async move { client.append(request).await }
+        });
+        appended.await.map(drop).map_err(|(status, node)| error(&status, &node, path, path))
+    }
+
+    /// Returns an index of the masters' log that has all that was written until now.
+    pub async fn last_index(&self) -> Result<u64> {
+        let reply = self
+            .ask(|mut client| async move { client.last_index(proto::LastIndexRequest {}).await });
+        let root = Path::default();
+        Ok(reply.await.map_err(|(status, node)| error(&status, &node, &root, &root))?.index)
+    }
+
+    /// Returns each change of a file, or of those below a directory, behind an index of the masters' log: once, in
+    /// order, and from whichever master leads. It ends only by an error, as where the masters no longer know what it
+    /// has missed.
+    #[must_use]
+    pub fn watch(&self, path: &Path, after: u64) -> BoxStream<'static, Result<Change>> {
+        let watch = Watch { store: self.clone(), path: path.clone(), after, call: None };
+        let pages = stream::try_unfold(watch, |mut watch| async move {
+            let changes = stream::iter(watch.next_page().await?).map(change_from_proto).map(Ok);
+            Ok::<_, Error>(Some((changes, watch)))
+        });
+        pages.try_flatten().boxed()
+    }
+}
+
+/// A call of Watch, and the master that answers it.
+type Call = (Streaming<proto::WatchReply>, Arc<str>);
+
+struct Watch {
+    store: RemoteStore,
+    path: Path,
+    /// Up to where all changes have been returned.
+    after: u64,
+    call: Option<Call>,
+}
+
+impl Watch {
+    async fn next_page(&mut self) -> Result<Vec<proto::Change>> {
+        loop {
+            let (mut replies, node) = match self.call.take() {
+                Some(call) => call,
+                None => self.connect().await?,
+            };
+            let reply = tokio::select! {
+                reply = replies.message() => reply,
+                () = self.store.route.moved(&node) => Ok(None),
+            };
+            match reply {
+                Ok(Some(page)) => {
+                    (self.after, self.call) = (page.index, Some((replies, node)));
+                    return Ok(page.changes);
+                }
+                Err(status) if !is_transient(&status) => {
+                    return Err(error(&status, &node, &self.path, &self.path));
+                }
+                _ => self.store.look_again().await,
+            }
+        }
+    }
+
+    async fn connect(&self) -> Result<Call> {
+        let Self { store, path, after, .. } = self;
+        let replies = store.ask(|mut client| {
+            let request = proto::WatchRequest { path: path.to_string(), after: *after };
+            async move { client.watch(request).await }
+        });
+        let replies = replies.await.map_err(|(status, node)| error(&status, &node, path, path))?;
+        Ok((replies, store.route.get().0))
+    }
+}

@@ -1,0 +1,154 @@
+//! Chunks go between a client and their owners, and by way of the master only where that fails.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, Stream, StreamExt as _};
+use rainstorm_base::time::{Clock as _, Instant, SystemClock};
+use rainstorm_net::dial::Caller;
+use rainstorm_proto::{chunks, files as proto};
+use tokio::sync::Mutex;
+
+use super::remote::RemoteStore;
+use super::wire::failure;
+use crate::chunks::holders::{CONCURRENT_CHUNKS, Holders};
+use crate::config::CACHE_BYTES;
+use crate::error::Result;
+use crate::peers::{Addresses, Peers};
+use crate::records::record::{ChunkList, ChunkRef, cut};
+use crate::threads::Threads;
+use crate::{ChunkId, epoch_from_wire};
+
+/// For how long it is believed where nodes are, or that they cannot be reached from here.
+const ADDRESSES_LIFETIME: Duration = Duration::from_secs(30);
+
+/// What a client knows of the ring.
+#[derive(Debug)]
+pub(super) struct Ring {
+    pub(super) holders: Arc<Holders>,
+    /// Has to be told where nodes are. A member knows that by itself.
+    peers: Option<Arc<Peers>>,
+    /// When the master was asked.
+    asked: Mutex<Instant>,
+}
+
+impl Ring {
+    pub(super) fn of_client(caller: Caller) -> Self {
+        let peers = Arc::new(Peers::new(caller));
+        let holders = Holders::new(
+            None,
+            Arc::clone(&peers) as _,
+            CACHE_BYTES,
+            Arc::new(SystemClock),
+            Threads::current(),
+        );
+        Self { peers: Some(peers), ..Self::of_member(Arc::new(holders)) }
+    }
+
+    pub(super) fn of_member(holders: Arc<Holders>) -> Self {
+        Self { holders, peers: None, asked: Mutex::new(Instant::MIN) }
+    }
+
+    fn tell(&self, addresses: Addresses) {
+        if let Some(peers) = &self.peers {
+            peers.tell(addresses);
+        }
+    }
+}
+
+impl RemoteStore {
+    /// Returns the nodes of an epoch, or of a later one.
+    async fn holders(&self, epoch: u64) -> Result<&Holders> {
+        let Ring { holders, peers, asked } = &*self.ring;
+        let (mut asked, now) = (asked.lock().await, SystemClock.instant());
+        let is_stale = peers.is_some() && now.since(*asked) > ADDRESSES_LIFETIME;
+        if is_stale || holders.layout().epoch.number < epoch {
+            let reply =
+                self.ask(|mut client| async move { client.ring(proto::RingRequest {}).await });
+            let reply = reply.await.map_err(|(status, node)| failure(&status, &node))?;
+            holders.lay_out(&reply.epoch.and_then(epoch_from_wire).unwrap_or_default());
+            let addresses = reply.addresses.into_iter();
+            self.ring.tell(
+                addresses.filter_map(|(node, at)| Some((node.parse().ok()?, at.into()))).collect(),
+            );
+            *asked = now;
+        }
+        Ok(holders)
+    }
+
+    /// Stores a chunk for a write. One that its owners have is not sent, which is how a put is resumed.
+    pub(super) async fn store_chunk(
+        self,
+        request_id: Bytes,
+        pieces: Vec<Bytes>,
+    ) -> Result<ChunkRef> {
+        let (chunk, content) = self.ring.holders.name(pieces).await?;
+        let stage = |content| {
+            let chunk = Some(chunks::Chunk { hash: chunk.id.to_wire(), content });
+            self.stage(proto::StageRequest {
+                request_id: request_id.clone(),
+                chunk,
+                ..Default::default()
+            })
+        };
+        let proto::StageReply { epoch, known } = stage(Bytes::new()).await?;
+        let holders = self.holders(epoch).await?;
+        let is_there = known && holders.is_safe(chunk.id).await;
+        if !is_there && holders.put(chunk.id, &content).await.is_err() {
+            stage(content).await?;
+            self.ring.tell(Addresses::new());
+        }
+        Ok(chunk)
+    }
+
+    pub(super) async fn stage(&self, request: proto::StageRequest) -> Result<proto::StageReply> {
+        let staged = self.ask(|mut client| {
+            let request = request.clone();
+            async move { client.stage(request).await }
+        });
+        staged.await.map_err(|(status, node)| failure(&status, &node))
+    }
+
+    /// Reads a range of a file from the nodes that have its chunks.
+    pub(super) fn read_lent(
+        &self,
+        lent: proto::Lent,
+        range: &Range<u64>,
+    ) -> Result<impl Stream<Item = Result<Bytes>> + Send + use<>> {
+        let proto::Lent { start, chunks, tail, epoch } = lent;
+        let range = range.start.saturating_sub(start)..range.end.saturating_sub(start);
+        let (store, parts) =
+            (self.clone(), cut(&ChunkList::from_proto(&chunks, false)?.chunks, &range));
+        let lease = self.lease(parts.iter().map(|(id, _)| id.to_wire()).collect());
+        let reads = stream::iter(parts).map(move |(id, part)| {
+            let _until_all_are_read = &lease;
+            let store = store.clone();
+            store.ring.holders.threads.clone().steadily(async move {
+                Ok(store
+                    .ring
+                    .holders
+                    .cached(id, Box::pin(store.fetch(id, epoch)))
+                    .await?
+                    .slice(part))
+            })
+        });
+        Ok(reads
+            .buffered(CONCURRENT_CHUNKS)
+            .chain(stream::iter((!tail.is_empty()).then_some(Ok(tail)))))
+    }
+
+    async fn fetch(&self, id: ChunkId, epoch: u64) -> Result<Bytes> {
+        let holders = self.holders(epoch).await?;
+        if let Ok(content) = holders.fetch(id).await {
+            return Ok(content);
+        }
+        let reply = self.ask(|mut client| async move {
+            client.fetch(chunks::GetRequest { hash: id.to_wire() }).await
+        });
+        let reply = reply.await.map_err(|(status, node)| failure(&status, &node))?;
+        self.ring.tell(Addresses::new());
+        holders.verified(id, reply.content).await
+    }
+}

@@ -1,0 +1,77 @@
+//! Writes that follow each other closely go by one call: beginning one takes as long as a small write does.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rainstorm_base::time::{Clock as _, Instant, SystemClock};
+use rainstorm_net::deadline::Connection;
+use rainstorm_proto::files::files_client::FilesClient;
+use rainstorm_proto::files::{PutReply, PutRequest};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::{Status, Streaming};
+
+/// How long a call waits for another write. A node that is to stop waits for its calls.
+pub(crate) const PUTS_PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// Calls that have answered all their writes, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct PutCalls(Mutex<Vec<Call>>);
+
+#[derive(Debug)]
+struct Call {
+    node: Arc<str>,
+    /// Holds the parts of one write at most.
+    parts: UnboundedSender<PutRequest>,
+    replies: Streaming<PutReply>,
+    answered: Instant,
+}
+
+impl PutCalls {
+    /// Sends the parts of a write to a node, and returns its answer.
+    pub(super) async fn put(
+        &self,
+        node: Arc<str>,
+        mut client: FilesClient<Connection>,
+        parts: &[PutRequest],
+    ) -> Result<PutReply, Status> {
+        if let Some(call) = self.take(&node) {
+            send(&call.parts, parts);
+            if let Some(reply) = self.answer(call).await? {
+                return Ok(reply);
+            }
+        }
+        let (sender, receiver) = unbounded_channel();
+        send(&sender, parts);
+        let replies = client.put(UnboundedReceiverStream::new(receiver)).await?.into_inner();
+        let reply =
+            self.answer(Call { node, parts: sender, replies, answered: Instant::MIN }).await?;
+        reply.ok_or_else(|| Status::unavailable("a write was not answered"))
+    }
+
+    fn take(&self, node: &str) -> Option<Call> {
+        let (mut calls, now) = (self.calls(), SystemClock.instant());
+        calls.retain(|call| *call.node == *node && now.since(call.answered) < PUTS_PAUSE_MAX);
+        calls.pop()
+    }
+
+    /// Returns `None` where the node had ended the call before the write came.
+    async fn answer(&self, mut call: Call) -> Result<Option<PutReply>, Status> {
+        let reply = call.replies.message().await?;
+        if reply.is_some() {
+            self.calls().push(Call { answered: SystemClock.instant(), ..call });
+        }
+        Ok(reply)
+    }
+
+    fn calls(&self) -> MutexGuard<'_, Vec<Call>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn send(sender: &UnboundedSender<PutRequest>, parts: &[PutRequest]) {
+    for part in parts {
+        // The replies tell why the call has ended.
+        let _ = sender.send(part.clone());
+    }
+}

@@ -1,0 +1,72 @@
+//! Backups of the masters: a snapshot, with the cluster that it is of.
+//!
+//! It has all records, and so the content of small files. It has no chunks: these are on the ring, for as long as
+//! the cluster needs them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rainstorm_base::disk::{DiskRef, RealDisk};
+use rainstorm_net::deadline::Connection;
+use rainstorm_proto::files as proto;
+use rainstorm_proto::masters::masters_client::MastersClient;
+use rainstorm_raft::{Group, wire};
+use uuid::Uuid;
+
+use super::known::{Known, Replay};
+use super::snapshot;
+use crate::error::{FsError, Result};
+use crate::masters::fetch_snapshot;
+
+/// The records of a cluster at one index of its log.
+pub struct Backup {
+    pub cluster_id: Uuid,
+    pub(super) known: Known,
+}
+
+impl Backup {
+    /// Asks a master for all that was written until now.
+    ///
+    /// # Errors
+    /// `Remote`.
+    pub async fn take(master: MastersClient<Connection>, cluster_id: Uuid) -> Result<Self> {
+        let mut known = fetch_snapshot(master).await?;
+        // They may never be committed.
+        known.saved.entries.clear();
+        Ok(Self { cluster_id, known })
+    }
+
+    /// Writes it into a file of this machine, whole or not at all.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub fn write(self, path: &Path) -> Result<()> {
+        let first =
+            proto::Frame { cluster_id: wire::bytes(self.cluster_id), ..proto::Frame::default() };
+        snapshot::write(&disk(), path, 0, std::iter::once(first).chain(self.known.into_frames()))
+    }
+
+    /// Reads it from a file of this machine.
+    ///
+    /// # Errors
+    /// `Corrupt`, `Version`, `Io`.
+    pub fn read(path: &Path) -> Result<Self> {
+        let mut replay = Replay::new(Group::default());
+        snapshot::read(&disk(), path, &mut replay)?;
+        let none = || FsError::corrupt(path.display().to_string(), "it is no backup");
+        Ok(Self { cluster_id: replay.cluster_id.ok_or_else(none)?, known: replay.finish() })
+    }
+
+    /// Says how much it has, for people.
+    pub fn describe(&self) -> String {
+        let Known { state, saved } = &self.known;
+        let in_chunks =
+            state.records.files().filter(|(_, record)| !record.chunks.chunks.is_empty());
+        let (files, index, in_chunks) = (state.records.len(), saved.base.index, in_chunks.count());
+        format!("{files} files at index {index}, of which {in_chunks} need chunks on the nodes")
+    }
+}
+
+fn disk() -> DiskRef {
+    Arc::new(RealDisk::default())
+}

@@ -1,0 +1,248 @@
+//! What a node's disk knows of the log: snapshots of the records, and files of what came after them.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use prost::Message as _;
+use rainstorm_base::disk::DiskRef;
+use rainstorm_proto::files as proto;
+use rainstorm_raft::{Ballot, Entry, Group};
+
+use super::file::{AppendError, Log};
+use super::known::{Known, Replay};
+use super::snapshot::{self, decode_frame, numbered};
+use crate::error::{FsError, Result};
+use crate::space;
+
+/// Where log and snapshots are, in the directory of a node's files.
+pub(super) const DIRECTORY: &str = "records";
+/// Less is not worth a snapshot, however full the disk is.
+const WASTED_BYTES_MIN: u64 = 256 << 10;
+/// A file that says that the log is no longer that of its cluster.
+const SUPERSEDED_FILE: &str = "superseded";
+const SUPERSEDED: &str = "the masters were recovered or restored without this one";
+
+/// The log of a node's disk, which is written to, and the snapshot that is made meanwhile.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    disk: DiskRef,
+    directory: PathBuf,
+    log: Log,
+    /// The log's size after which a snapshot is to replace it.
+    snapshot_after_bytes: u64,
+    snapshot: Option<JoinHandle<Result<()>>>,
+}
+
+impl Journal {
+    /// Reads what the disk knows. A directory that knows nothing begins with `group`.
+    ///
+    /// # Errors
+    /// `Corrupt`, `Version`, `Io`.
+    pub(crate) fn open(
+        disk: DiskRef,
+        directory: &Path,
+        snapshot_after_bytes: u64,
+        group: Group,
+    ) -> Result<(Self, Known)> {
+        let directory = directory.join(DIRECTORY);
+        if disk.exists(&directory.join(SUPERSEDED_FILE)) {
+            return Err(FsError::corrupt(directory.display().to_string(), SUPERSEDED));
+        }
+        prepare(&disk, &directory)
+            .map_err(FsError::io(format!("prepare {}", directory.display())))?;
+        let (log, known) = recover(&disk, &directory, group)?;
+        Ok((Self { disk, directory, log, snapshot_after_bytes, snapshot: None }, known))
+    }
+
+    /// Saves what a node promises and the entries that it takes, durably and with one write.
+    ///
+    /// # Errors
+    /// See [`AppendError`].
+    pub(crate) fn save(
+        &mut self,
+        ballot: Option<Ballot>,
+        entries: &[Entry],
+    ) -> Result<(), AppendError> {
+        let frame = proto::Frame {
+            ballot: ballot.map(Into::into),
+            entries: entries.iter().map(Into::into).collect(),
+            ..proto::Frame::default()
+        };
+        self.log.append(&frame.encode_to_vec())
+    }
+
+    /// Notes that the log is never to be opened again, and returns why the node cannot go on.
+    pub(super) fn mark_superseded(&self) -> FsError {
+        let path = self.directory.join(SUPERSEDED_FILE);
+        match self.disk.write_atomically(&path, [SUPERSEDED]) {
+            Ok(()) => FsError::Invalid(format!("{SUPERSEDED}: started again, it joins them anew")),
+            Err(error) => FsError::io(format!("write {}", path.display()))(error),
+        }
+    }
+
+    /// Tells whether it is time for a snapshot.
+    pub(crate) fn is_long(&self) -> bool {
+        self.snapshot.is_none() && self.log.length() > self.snapshot_after_bytes
+    }
+
+    /// Tells whether the disk is full, and a snapshot of at most so many bytes would both fit and free half of what is here.
+    pub(super) fn wastes_room(&self, snapshot_bytes: impl FnOnce() -> u64) -> bool {
+        let is_idle = self.snapshot.is_none() && !self.log.is_empty();
+        let space = is_idle.then(|| self.disk.space(&self.directory).ok()).flatten();
+        let Some(space) = space.filter(|space| space::is_full(*space)) else { return false };
+        let files = ["snapshot-", "log-"].map(|kind| numbered(&self.disk, &self.directory, kind));
+        let files = files.into_iter().flatten().flatten();
+        let stored_bytes: u64 = files.filter_map(|(_, path)| self.disk.length(&path).ok()).sum();
+        let needed_bytes = snapshot_bytes();
+        needed_bytes < space.available_bytes && 2 * needed_bytes + WASTED_BYTES_MIN < stored_bytes
+    }
+
+    /// Returns where its files are.
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Begins a new file, and in the background a snapshot of all that the ones before say. Where that is not
+    /// possible the old file goes on, unless the new one may be there.
+    ///
+    /// # Errors
+    /// `Unknown`.
+    pub(crate) fn shorten(&mut self, known: Known) -> Result<(), AppendError> {
+        let next = self.log.next_sequence();
+        match Log::create(&self.disk, &self.directory, next) {
+            Ok(log) => self.log = log,
+            Err(AppendError::Refused(error)) => {
+                self.postpone(&error);
+                return Ok(());
+            }
+            Err(unknown) => return Err(unknown),
+        }
+        let (disk, directory) = (Arc::clone(&self.disk), self.directory.clone());
+        let write = move || write(&disk, &directory, next - 1, known);
+        match std::thread::Builder::new().name("sdfs-snapshot".into()).spawn(write) {
+            Ok(thread) => self.snapshot = Some(thread),
+            Err(error) => self.postpone(&FsError::io("start a thread")(error)),
+        }
+        Ok(())
+    }
+
+    /// Writes down what another node knows, in the place of all before.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn replace(&mut self, known: Known) -> Result<()> {
+        self.finish_snapshot();
+        write(&self.disk, &self.directory, self.log.next_sequence() - 1, known)
+    }
+
+    /// Takes note of a snapshot that is finished.
+    pub(crate) fn tidy(&mut self) {
+        if self.snapshot.as_ref().is_some_and(JoinHandle::is_finished) {
+            self.finish_snapshot();
+        }
+    }
+
+    fn finish_snapshot(&mut self) {
+        let Some(thread) = self.snapshot.take() else { return };
+        let panicked = |_| FsError::Failed { reason: "the snapshot's thread has panicked".into() };
+        let written = thread.join().map_err(panicked).flatten();
+        if let Err(error) = written {
+            self.postpone(&error);
+        }
+    }
+
+    /// Tries a snapshot again only after as much was written once more.
+    fn postpone(&mut self, error: &FsError) {
+        tracing::warn!(error = %error, "snapshot of the file store's records failed");
+        self.snapshot_after_bytes += self.log.length();
+    }
+}
+
+impl Drop for Journal {
+    /// Waits for the snapshot, so that the directory is quiet afterwards.
+    fn drop(&mut self) {
+        self.finish_snapshot();
+    }
+}
+
+/// Writes a snapshot of all up to a frame, and removes what it covers.
+fn write(disk: &DiskRef, directory: &Path, sequence: u64, known: Known) -> Result<()> {
+    let path = directory.join(format!("snapshot-{sequence:016x}"));
+    snapshot::write(disk, &path, sequence, known.into_frames())?;
+    remove_covered(disk, directory)
+}
+
+/// Makes the directory, removes what an earlier process did not finish, and syncs what it did.
+fn prepare(disk: &DiskRef, directory: &Path) -> std::io::Result<()> {
+    disk.create_directories(directory)?;
+    for path in disk.list(directory)?.iter().map(|name| directory.join(name)) {
+        if path.extension().is_some_and(|extension| extension == "new") {
+            disk.remove(&path)?;
+        }
+    }
+    disk.sync_directory(directory)
+}
+
+/// Reads the newest snapshot and the logs behind it.
+fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Log, Known)> {
+    let mut replay = Replay::new(group);
+    let mut covered = 0;
+    let snapshots = numbered(disk, directory, "snapshot-")?;
+    if let Some((_, path)) = snapshots.last() {
+        covered = snapshot::read(disk, path, &mut replay)?;
+    }
+    let mut last = None;
+    for (_, path) in numbered(disk, directory, "log-")? {
+        let (log, payloads) = Log::open(disk, &path, covered + 1)?;
+        let name = path.display().to_string();
+        if log.next_sequence() - (payloads.len() as u64) > covered + 1 {
+            return Err(FsError::corrupt(
+                name,
+                format!("the log before frame {covered} is missing"),
+            ));
+        }
+        for payload in payloads {
+            replay.take(decode_frame(payload, &name)?, &name)?;
+        }
+        covered = covered.max(log.next_sequence() - 1);
+        last = Some(log);
+    }
+    let is_replicated = replay.is_replicated();
+    if is_replicated && (snapshots.is_empty() || (last.is_none() && covered > 0)) {
+        let name = directory.display().to_string();
+        return Err(FsError::corrupt(name, "its snapshot or its log is missing"));
+    }
+    let known = replay.finish();
+    let goes_on = last.as_ref().is_some_and(|log| log.next_sequence() == covered + 1);
+    if !is_replicated || (last.is_some() && !goes_on) {
+        // Nothing says yet who decides; or frames of the log before the last one are covered by no snapshot.
+        write(disk, directory, covered, known.clone())?;
+    }
+    let log = match last.filter(|_| goes_on) {
+        Some(log) => log,
+        None => Log::create(disk, directory, covered + 1).map_err(AppendError::into_error)?,
+    };
+    remove_covered(disk, directory)?;
+    Ok((log, known))
+}
+
+/// Removes what an interrupted rotation left: snapshots but the newest, and logs that the newest
+/// snapshot covers. The last log is the one in use and stays.
+fn remove_covered(disk: &DiskRef, directory: &Path) -> Result<()> {
+    let remove =
+        |path: &Path| disk.remove(path).map_err(FsError::io(format!("remove {}", path.display())));
+    let mut snapshots = numbered(disk, directory, "snapshot-")?;
+    let Some((newest, _)) = snapshots.pop() else { return Ok(()) };
+    for (_, path) in snapshots {
+        remove(&path)?;
+    }
+    let logs = numbered(disk, directory, "log-")?;
+    for pair in logs.windows(2) {
+        let ((_, path), (next, _)) = (&pair[0], &pair[1]);
+        if *next <= newest + 1 {
+            remove(path)?;
+        }
+    }
+    Ok(())
+}

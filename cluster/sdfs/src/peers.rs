@@ -1,0 +1,86 @@
+//! Connections to other nodes, by their data directories: addresses are given to others.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rainstorm_membership::{Health, MembershipRef};
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::{self, Caller};
+use tokio::runtime::Handle;
+use tonic::{Code, Status};
+use uuid::Uuid;
+
+use crate::config::Config;
+use crate::error::{FsError, FsErrorKind, Result};
+
+/// Nodes, and where they listen.
+pub(crate) type Addresses = BTreeMap<Uuid, Arc<str>>;
+
+/// Reaches nodes where the membership says they are or, without one, where it was told.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    members: Option<MembershipRef>,
+    told: Mutex<Addresses>,
+    caller: Caller,
+    runtime: Handle,
+    /// With where they lead.
+    channels: Mutex<BTreeMap<Uuid, (Arc<str>, Connection)>>,
+}
+
+impl Peers {
+    /// Makes the way of a client, which knows nobody yet. The current runtime drives connections, whoever asks for them.
+    pub(crate) fn new(caller: Caller) -> Self {
+        let (told, channels) = Default::default();
+        Self { members: None, told, caller, runtime: Handle::current(), channels }
+    }
+
+    /// Makes the way of a node to the other members.
+    pub(crate) fn of(config: &Config) -> Self {
+        let (members, caller) = config.masters.clone().map(|it| (it.members, it.caller)).unzip();
+        Self { members, ..Self::new(caller.unwrap_or_default()) }
+    }
+
+    /// Takes which nodes answer.
+    pub(crate) fn tell(&self, addresses: Addresses) {
+        *self.told.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+    }
+
+    /// Returns the nodes that answer.
+    pub(crate) fn alive(&self) -> Addresses {
+        let Some(members) = &self.members else {
+            return self.told.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        };
+        let members = members.members().into_iter();
+        let alive = members.filter(|(_, health)| *health == Health::Alive);
+        alive.map(|(member, _)| (member.uuid, member.address)).collect()
+    }
+
+    fn address(&self, node: Uuid) -> Option<Arc<str>> {
+        let Some(members) = &self.members else { return self.alive().remove(&node) };
+        members.members().into_iter().find_map(|(it, _)| (it.uuid == node).then_some(it.address))
+    }
+
+    /// Returns a connection to a node where that is now.
+    ///
+    /// # Errors
+    /// `Remote` where it is not in the cluster.
+    pub(crate) fn channel(&self, node: Uuid) -> Result<Connection> {
+        let missing = || FsError::unavailable(format!("node {node} is not in the cluster"));
+        let address = self.address(node).ok_or_else(missing)?;
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, channel)) = channels.get(&node).filter(|(at, _)| *at == address) {
+            return Ok(channel.clone());
+        }
+        let _runtime = self.runtime.enter();
+        let channel = dial::connection(&address, &self.caller)
+            .map_err(|error| FsError::Invalid(format!("address {address}: {error}")))?;
+        channels.insert(node, (address, channel.clone()));
+        Ok(channel)
+    }
+}
+
+/// Says what another node failed with.
+pub(crate) fn remote(status: &Status) -> FsError {
+    let kind = if status.code() == Code::DataLoss { FsErrorKind::Data } else { FsErrorKind::Retry };
+    FsError::Remote { kind, reason: status.message().to_owned() }
+}

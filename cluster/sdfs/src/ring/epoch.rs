@@ -1,0 +1,235 @@
+//! Which nodes have chunks, by agreement.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use uuid::Uuid;
+
+/// How long a node may be silent before others take its place.
+pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(30);
+/// How long a node that is down, or leaving, may be silent before it is forgotten.
+pub(crate) const GONE_AFTER: Duration = Duration::from_mins(10);
+
+/// The nodes whose disks have the chunks. An entry of the masters' log, which all ownership follows from;
+/// whoever has seen a newer one refuses what is said of an older one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Epoch {
+    /// Each epoch's is greater by one than that of the epoch before. The first is 1, and 0 stands for none.
+    pub number: u64,
+    /// How many nodes are to have each chunk.
+    pub replicas: usize,
+    /// By their data directories: one that was wiped is another node.
+    pub nodes: BTreeMap<Uuid, Node>,
+}
+
+/// A node of an epoch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Node {
+    /// What it has to do with chunks.
+    pub state: State,
+    /// What it has told of its disk.
+    pub disk: Disk,
+}
+
+impl Node {
+    /// Tells whether it owns any keys.
+    pub fn owns(&self) -> bool {
+        self.state == State::Active && self.disk.weight > 0
+    }
+}
+
+/// What a node has to do with chunks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// It owns some.
+    Active,
+    /// It has been silent for too long and owns none. Once it is back it owns the same as before.
+    Down,
+    /// It is to go, owns none and takes none, and is read from until others have what it has.
+    Leaving,
+}
+
+/// What a node tells of its disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Disk {
+    /// What may fail together, such as a rack. A chunk's owners are of different zones where there are enough.
+    pub zone: Arc<str>,
+    /// How much it has in comparison with others, 1 for most. Without weight it owns nothing.
+    pub weight: u8,
+}
+
+/// Why a node cannot be taken out.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// It is not of the epoch.
+    #[error("no chunks are kept by node {0}")]
+    Unknown(Uuid),
+    /// Its chunks would have nowhere to go.
+    #[error("no other node could take its chunks")]
+    Last,
+}
+
+impl Epoch {
+    /// Makes what comes before the first epoch, which has no nodes.
+    pub(crate) fn none(replicas: usize) -> Self {
+        Self { number: 0, replicas, nodes: BTreeMap::new() }
+    }
+
+    /// Returns the epoch that follows from who is there and how long others have been silent, if anything
+    /// changes. Silence counts from when a node got the state that it has; see [`Watch`](super::watch::Watch).
+    ///
+    /// Where more than a third of those that have not `left` on purpose are missing at once, the network is to
+    /// blame rather than they, and the others could hardly bear their load: none of them is marked as down then.
+    pub(crate) fn next(
+        &self,
+        present: &BTreeMap<Uuid, Disk>,
+        left: &BTreeSet<Uuid>,
+        silence: impl Fn(Uuid) -> Duration,
+    ) -> Option<Self> {
+        let mut next = self.clone();
+        for (node, disk) in present {
+            next.take_in(*node, disk);
+        }
+        let lost = next.lost(left, &silence);
+        next.nodes.retain(|node, it| it.state == State::Active || silence(*node) < GONE_AFTER);
+        for node in lost {
+            next.set_state(node, State::Down);
+        }
+        (next != *self).then(|| next.numbered())
+    }
+
+    /// Returns the epoch in which a node owns nothing any more, so that its chunks move to others. It is this
+    /// one if the node is leaving already.
+    ///
+    /// # Errors
+    /// See [`Refusal`].
+    pub fn decommission(&self, node: Uuid) -> Result<Self, Refusal> {
+        let state = self.nodes.get(&node).ok_or(Refusal::Unknown(node))?.state;
+        if state == State::Leaving {
+            return Ok(self.clone());
+        }
+        if !self.nodes.iter().any(|(other, it)| *other != node && it.owns()) {
+            return Err(Refusal::Last);
+        }
+        let mut next = self.clone();
+        next.set_state(node, State::Leaving);
+        Ok(next.numbered())
+    }
+
+    pub fn is_leaving(&self, node: Uuid) -> bool {
+        self.nodes.get(&node).is_some_and(|it| it.state == State::Leaving)
+    }
+
+    fn numbered(mut self) -> Self {
+        self.number += 1;
+        self
+    }
+
+    /// Has a node that is there own chunks, unless it is leaving.
+    fn take_in(&mut self, node: Uuid, disk: &Disk) {
+        let new = || Node { state: State::Active, disk: disk.clone() };
+        let node = self.nodes.entry(node).or_insert_with(new);
+        node.disk.clone_from(disk);
+        if node.state == State::Down {
+            node.state = State::Active;
+        }
+    }
+
+    /// Returns the active nodes that are to be marked as down.
+    fn lost(&self, left: &BTreeSet<Uuid>, silence: impl Fn(Uuid) -> Duration) -> Vec<Uuid> {
+        let active = self.nodes.iter().filter(|(_, node)| node.state == State::Active);
+        let active: Vec<Uuid> = active.map(|(node, _)| *node).collect();
+        let silent_for = |time: Duration| -> Vec<Uuid> {
+            active.iter().copied().filter(|node| silence(*node) >= time).collect()
+        };
+        let (lost, missing) = (silent_for(DOWN_AFTER), silent_for(DOWN_AFTER / 2));
+        let unexpected = |nodes: &[Uuid]| nodes.iter().filter(|node| !left.contains(node)).count();
+        let is_bearable = unexpected(&missing) <= (unexpected(&active) / 3).max(1);
+        if is_bearable && lost.len() < active.len() { lost } else { Vec::new() }
+    }
+
+    fn set_state(&mut self, node: Uuid, state: State) {
+        if let Some(node) = self.nodes.get_mut(&node) {
+            node.state = state;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn present(nodes: impl IntoIterator<Item = u128>) -> BTreeMap<Uuid, Disk> {
+        let disk = Disk { zone: "".into(), weight: 1 };
+        nodes.into_iter().map(|node| (Uuid::from_u128(node), disk.clone())).collect()
+    }
+
+    fn epoch(nodes: u128) -> Epoch {
+        Epoch::none(3).next(&present(1..=nodes), &BTreeSet::new(), |_| Duration::ZERO).unwrap()
+    }
+
+    /// Writes the state of each node as a letter.
+    fn states(epoch: &Epoch) -> String {
+        let letter = |node: &Node| match node.state {
+            State::Active => 'A',
+            State::Down => 'D',
+            State::Leaving => 'L',
+        };
+        epoch.nodes.values().map(letter).collect()
+    }
+
+    /// Lets the first nodes be silent for a time, and returns what becomes of the epoch.
+    fn after(epoch: &Epoch, silent: u128, time: Duration) -> Option<String> {
+        let others = present(silent + 1..=epoch.nodes.len() as u128);
+        let is_silent = |node: Uuid| node.as_u128() <= silent;
+        let silence = |node| if is_silent(node) { time } else { Duration::ZERO };
+        let next = epoch.next(&others, &BTreeSet::new(), silence);
+        next.map(|next| {
+            assert_eq!(next.number, epoch.number + 1);
+            states(&next)
+        })
+    }
+
+    #[test]
+    fn silent_nodes_are_marked_unless_they_are_more_than_a_third() {
+        let almost = Duration::from_secs(29);
+        assert_eq!(after(&epoch(6), 2, almost), None);
+        assert_eq!(after(&epoch(6), 2, DOWN_AFTER).as_deref(), Some("DDAAAA"));
+        assert_eq!(after(&epoch(6), 3, DOWN_AFTER), None);
+        assert_eq!(after(&epoch(2), 1, DOWN_AFTER).as_deref(), Some("DA"), "one of two");
+        assert_eq!(after(&epoch(1), 1, DOWN_AFTER), None, "somebody has to own chunks");
+    }
+
+    #[test]
+    fn those_that_have_left_on_purpose_do_not_keep_others_from_being_replaced() {
+        let silent = |node: Uuid| if node.as_u128() <= 4 { DOWN_AFTER } else { Duration::ZERO };
+        let (epoch, others) = (epoch(6), present(5..=6));
+        assert_eq!(epoch.next(&others, &BTreeSet::new(), silent), None);
+        let left = (1..=3).map(Uuid::from_u128).collect();
+        assert_eq!(states(&epoch.next(&others, &left, silent).unwrap()), "DDDDAA");
+    }
+
+    #[test]
+    fn a_node_that_is_back_owns_chunks_again_and_one_that_stays_away_is_forgotten() {
+        let silent = |node: Uuid| if node.as_u128() == 1 { DOWN_AFTER } else { Duration::ZERO };
+        let down = epoch(4).next(&present(2..=4), &BTreeSet::new(), silent).unwrap();
+        assert_eq!(states(&down), "DAAA");
+        assert_eq!(after(&down, 1, Duration::from_secs(599)), None);
+        assert_eq!(after(&down, 1, GONE_AFTER).as_deref(), Some("AAA"));
+        assert_eq!(after(&down, 2, DOWN_AFTER).as_deref(), Some("DDAA"), "one after the other");
+        assert_eq!(after(&down, 0, Duration::ZERO).as_deref(), Some("AAAA"));
+    }
+
+    #[test]
+    fn a_node_that_is_to_go_stays_in_the_epoch_until_it_has_gone() {
+        let leaving = epoch(4).decommission(Uuid::from_u128(1)).unwrap();
+        assert_eq!(states(&leaving), "LAAA");
+        assert_eq!(leaving.decommission(Uuid::from_u128(1)).as_ref(), Ok(&leaving));
+        assert_eq!(after(&leaving, 0, Duration::ZERO), None, "it does not come back by itself");
+        assert_eq!(after(&leaving, 1, GONE_AFTER).as_deref(), Some("AAA"));
+        assert_eq!(epoch(1).decommission(Uuid::from_u128(1)), Err(Refusal::Last));
+        let unknown = Uuid::from_u128(9);
+        assert_eq!(epoch(1).decommission(unknown), Err(Refusal::Unknown(unknown)));
+    }
+}

@@ -1,0 +1,12 @@
+//! The ring on which chunks lie: who has which, and how that is found. Nothing here does I/O.
+//!
+//! A ring has 2^64 keys. A chunk's key is the beginning of its hash, and its owners are the nodes whose
+//! points come next. All follows from the [`Epoch`](epoch::Epoch), an entry of the masters' log: whoever has
+//! the same epoch has the same [`Placement`](placement::Placement).
+
+pub(crate) mod chord;
+pub mod epoch;
+pub(crate) mod inventory;
+pub(crate) mod keys;
+pub mod placement;
+pub mod watch;

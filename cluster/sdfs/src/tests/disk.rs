@@ -1,0 +1,189 @@
+//! The file store on a disk that fails, loses power, stalls and fills up.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use futures::future::try_join_all;
+use object_store::path::Path;
+use object_store::{Error, ObjectStore as _, ObjectStoreExt as _};
+use rainstorm_base::disk::Space;
+
+use super::model as model_tests;
+use super::model::{content, serve};
+use crate::simulated_disk::{Call, Fault, SimulatedDisk};
+use crate::{Config, FsError, Sdfs, SdfsStore};
+
+type Files = BTreeMap<String, Bytes>;
+
+/// Returns the configuration of a node that caches nothing and writes a snapshot every few entries.
+pub(super) fn config(disk: &SimulatedDisk) -> Config {
+    let config = model_tests::config("/data/sdfs".as_ref());
+    Config { disk: disk.shared(), snapshot_after_bytes: 300, cache_bytes: 0, ..config }
+}
+
+/// Reads all files.
+pub(super) async fn files(fs: &Sdfs) -> Files {
+    let (store, mut files) = (SdfsStore::new(fs.clone()), Files::new());
+    for meta in store.list(None).try_collect::<Vec<_>>().await.unwrap() {
+        let bytes = store.get(&meta.location).await.unwrap().bytes().await.unwrap();
+        files.insert(meta.location.to_string(), bytes);
+    }
+    files
+}
+
+/// Runs a process: when this returns, none of its tasks and threads is left.
+fn process<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
+}
+
+/// Writes and deletes files, small ones and such in chunks, and goes on where that fails. Returns all that may be
+/// found afterwards: what has failed may have been done.
+async fn workload(disk: &SimulatedDisk) -> Vec<Files> {
+    let mut possible = vec![Files::new()];
+    let Ok(fs) = Sdfs::open(config(disk)).await else { return possible };
+    let store = SdfsStore::new(fs.clone());
+    let steps =
+        [("a", 90), ("b", 33_000), ("c", 200), ("b", 33_001), ("a", 0), ("d", 33_000), ("e", 9)];
+    for (name, size) in steps {
+        let (path, bytes, before) =
+            (Path::from(name), Bytes::from(vec![7; size]), possible.clone());
+        let done = match size {
+            0 => store.delete(&path).await,
+            _ => store.put(&path, bytes.clone().into()).await.map(drop),
+        };
+        for files in &mut possible {
+            files.insert(name.to_owned(), bytes.clone());
+            files.retain(|_, bytes| !bytes.is_empty());
+        }
+        if done.is_err() {
+            possible.extend(before);
+        }
+        let _ = fs.collect_chunks().await;
+    }
+    possible
+}
+
+/// Starts a node and returns its files.
+fn recover(disk: &SimulatedDisk) -> Files {
+    process(async { files(&Sdfs::open(config(disk)).await.unwrap()).await })
+}
+
+/// Has each call to the disk fail in turn, and then the power.
+fn check_every_step(fault: Fault) {
+    for step in 0.. {
+        let disk = SimulatedDisk::default();
+        disk.inject(fault, step);
+        let possible = process(workload(&disk));
+        let has_failed = disk.heal();
+        for seed in [0, 2 * step + 1, 2 * step + 2] {
+            let found = recover(&disk.after_crash(seed as u64));
+            assert!(possible.contains(&found), "step {step}, seed {seed}: {:?}", found.keys());
+        }
+        // Only the process has died. What the next one shows has to survive the power.
+        let shown = recover(&disk);
+        assert!(possible.contains(&shown), "step {step}: {:?}", shown.keys());
+        assert!(recover(&disk.after_crash(0)) == shown, "step {step}");
+        if !has_failed {
+            return assert!(step > 80 && possible.len() == 1, "only {step} steps");
+        }
+    }
+}
+
+#[test]
+fn a_crash_at_any_step_of_log_snapshot_or_chunks_loses_nothing_acknowledged() {
+    check_every_step(Fault::Halt);
+}
+
+#[test]
+fn an_error_at_any_step_of_log_snapshot_or_chunks_loses_nothing_acknowledged() {
+    check_every_step(Fault::Error);
+}
+
+#[tokio::test]
+async fn writers_go_on_while_a_snapshot_is_written_and_what_it_covers_is_removed() {
+    for call in [Call::Write, Call::Remove] {
+        let disk = SimulatedDisk::default();
+        let fs = Sdfs::open(config(&disk)).await.unwrap();
+        let store = SdfsStore::new(fs.clone());
+        disk.stall(call, "snapshot-");
+        for number in 0..10 {
+            store.put(&Path::from(number.to_string()), content(number, 400).into()).await.unwrap();
+            disk.wait_for_stall();
+        }
+        disk.resume();
+        assert_eq!(files(&fs).await.len(), 10);
+    }
+}
+
+#[tokio::test]
+async fn readers_of_one_cold_chunk_read_it_once() {
+    let disk = SimulatedDisk::default();
+    let fs = Sdfs::open(config(&disk)).await.unwrap();
+    let stored = fs.store_chunk(vec!["rain".into()]).await.unwrap();
+    let before = disk.count(Call::Read);
+    disk.stall(Call::Read, "chunks");
+    let reads = try_join_all((0..8).map(|_| fs.chunks().get(stored.chunk.id)));
+    let (read, ()) = futures::join!(reads, async { disk.resume() });
+    assert_eq!(read.unwrap(), ["rain"; 8]);
+    assert_eq!(disk.count(Call::Read) - before, 1);
+}
+
+#[tokio::test]
+async fn a_full_disk_refuses_writes_before_the_first_byte_and_goes_on_otherwise() {
+    let disk = SimulatedDisk::default();
+    let leave = |available_bytes| disk.set_space(Space { available_bytes, total_bytes: 1_000_000 });
+    let fs = Sdfs::open(Config { snapshot_after_bytes: u64::MAX, ..config(&disk) }).await.unwrap();
+    let (remote, store) = (serve(fs.clone()).await, SdfsStore::new(fs));
+    let path = Path::from("file");
+    store.put(&path, content(1, 100_000).into()).await.unwrap();
+    leave(100_000);
+    let writes = disk.count(Call::Write);
+    let error = store.put(&Path::from("more"), content(2, 60_000).into()).await.unwrap_err();
+    let Error::Generic { source, .. } = &error else { panic!("{error}") };
+    let typed = source.downcast_ref::<FsError>().unwrap();
+    assert!(matches!(typed, FsError::Full { reserved_bytes: 50_000, .. }), "{typed}");
+    let error = remote.put(&Path::from("more"), content(2, 60_000).into()).await.unwrap_err();
+    assert!(error.to_string().contains("disk is full"), "{error}");
+    assert_eq!(disk.count(Call::Write), writes);
+    store.put(&Path::from("small"), content(2, 40_000).into()).await.unwrap();
+    leave(0);
+    assert!(store.put(&Path::from("tiny"), "x".into()).await.is_err());
+    store.get(&path).await.unwrap().bytes().await.unwrap();
+    store.delete(&path).await.unwrap();
+}
+
+#[tokio::test]
+async fn small_files_that_are_deleted_leave_the_log_of_a_full_disk() {
+    let disk = SimulatedDisk::default();
+    let fs = Sdfs::open(Config { snapshot_after_bytes: u64::MAX, ..config(&disk) }).await.unwrap();
+    let (store, path) = (SdfsStore::new(fs.clone()), Path::from("file"));
+    for seed in 0..20 {
+        store.put(&path, content(seed, 30_000).into()).await.unwrap();
+    }
+    disk.set_space(Space { available_bytes: 20_000, total_bytes: 1_000_000 });
+    store.delete(&path).await.unwrap();
+    fs.replica().stop().await;
+    let (disk, directory) = (disk.shared(), fs.config().directory.join("records"));
+    let length = |name: &String| disk.length(&directory.join(name)).unwrap();
+    let stored: u64 = disk.list(&directory).unwrap().iter().map(length).sum();
+    assert!(stored < 100_000, "{stored} bytes");
+}
+
+#[tokio::test]
+async fn a_log_that_takes_no_more_writes_reports_its_failure() {
+    let mut failures = 0;
+    for step in 0..4 {
+        let disk = SimulatedDisk::default();
+        let config = Config { snapshot_after_bytes: u64::MAX, ..config(&disk) };
+        let fs = Sdfs::open(config).await.unwrap();
+        let store = SdfsStore::new(fs.clone());
+        disk.inject(Fault::Error, step);
+        let _ = store.put(&"first".into(), "1".into()).await;
+        disk.heal();
+        let is_refused = store.put(&"second".into(), "2".into()).await.is_err();
+        assert_eq!(fs.replica().failure().is_some(), is_refused, "step {step}");
+        failures += usize::from(is_refused);
+    }
+    assert!(failures > 0, "one of the steps is the sync");
+}

@@ -1,0 +1,93 @@
+//! Batch queries, which the master answers itself.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use rainstorm_base::ids::unique_id;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::graph::BatchQuery;
+use rainstorm_engine::memory::MemoryBudget;
+use rainstorm_engine::{Error, batch_query};
+use rainstorm_jobs::JobState;
+use rainstorm_proto::client::execute_event::Event;
+use rainstorm_proto::client::{Progress, RowsFinished};
+
+use crate::events::{Events, Stop, rows_started, send, send_rows};
+use crate::show::analyze::show_plan;
+use crate::statements::{LISTING_DELAY, Listing, Statements};
+
+/// The system table that lists jobs.
+const JOBS_TABLE: &str = "rainstorm.jobs";
+/// How long a query of that table runs before it is listed: it should not find itself there.
+const JOBS_TABLE_DELAY: Duration = Duration::from_secs(5);
+
+/// A batch query and how to run it.
+pub(crate) struct BatchStep<'a> {
+    pub(crate) query: &'a BatchQuery,
+    pub(crate) memory_budget_bytes: usize,
+    /// Whether measurements are shown instead of rows.
+    pub(crate) analyzed: bool,
+    pub(crate) timeout: Option<Duration>,
+    /// The name of its script, if that has one.
+    pub(crate) name: Option<&'a str>,
+}
+
+/// Runs batch queries. The engine gives each one its own threads.
+pub(crate) struct BatchQueries {
+    connectors: ConnectorContext,
+    statements: Arc<Statements>,
+}
+
+impl BatchQueries {
+    pub(crate) fn new(connectors: ConnectorContext, statements: &Arc<Statements>) -> Self {
+        Self { connectors, statements: Arc::clone(statements) }
+    }
+
+    /// Runs a query and sends its result, unless it is stopped first.
+    pub(crate) async fn run(&self, step: BatchStep<'_>, events: &Events) -> Result<(), Stop> {
+        let BatchStep { query, memory_budget_bytes, analyzed, timeout, name } = step;
+        let _permit = self.statements.queries.admit()?;
+        let memory = Arc::new(MemoryBudget::in_process(memory_budget_bytes));
+        let rows_out = AtomicU64::new(0);
+        let answer = async {
+            if !analyzed {
+                return self.send_result(query, &memory, &rows_out, events).await;
+            }
+            let text = batch_query::analyze(query, &self.connectors, &memory).await;
+            show_plan("batch plan", &text.map_err(Error::of_query)?, events).await
+        };
+        let reads_jobs = batch_query::reads_table(query, JOBS_TABLE);
+        let delay = if reads_jobs { JOBS_TABLE_DELAY } else { LISTING_DELAY };
+        let listing = Listing { name, state: JobState::Running, delay, rows_out: &rows_out };
+        let answer = self.statements.with_timeout(timeout, Box::pin(answer));
+        self.statements.supervise(listing, events, answer).await
+    }
+
+    async fn send_result(
+        &self,
+        query: &BatchQuery,
+        memory: &Arc<MemoryBudget>,
+        rows_out: &AtomicU64,
+        events: &Events,
+    ) -> Result<(), Stop> {
+        let skipped_rows = Arc::new(AtomicU64::new(0));
+        let rows = batch_query::run(query, &self.connectors, &skipped_rows, memory).await;
+        let mut rows = rows.map_err(Error::of_query)?;
+        let schema = rows.schema();
+        send(events, rows_started(&schema, None, true)?).await?;
+        while let Some(batch) = rows.try_next().await.map_err(Error::of_query)? {
+            send_rows(events, &batch).await?;
+            rows_out.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
+        }
+        let skipped_rows = skipped_rows.load(Ordering::Relaxed);
+        if skipped_rows > 0 {
+            // The client adds up progress by job id, so the id only has to be unique.
+            let job_id = unique_id().to_string();
+            let progress = Progress { job_id, skipped_rows, ..Progress::default() };
+            send(events, Event::Progress(progress)).await?;
+        }
+        send(events, Event::RowsFinished(RowsFinished {})).await
+    }
+}

@@ -1,0 +1,153 @@
+//! The shared catalog: one object in SDFS, cached by the leader.
+//!
+//! It is read when a statement first needs it, so an unreadable catalog fails only those statements.
+//! Scripts are planned against a snapshot without a lock, and their changes are committed only if
+//! that snapshot is still current.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use rainstorm_engine::{Error, Result};
+use rainstorm_jobs::Failure;
+use rainstorm_planner::Planner;
+use rainstorm_planner::catalog::Catalog;
+
+use crate::planning;
+
+const PATH: &str = "catalog/default";
+
+/// One version of the catalog.
+#[derive(Debug, Default)]
+pub(crate) struct Snapshot {
+    pub(crate) catalog: Catalog,
+    /// `None` if the object does not exist.
+    version: Option<UpdateVersion>,
+}
+
+/// Reads and writes the catalog.
+#[derive(Debug)]
+pub(crate) struct SharedCatalog {
+    store: Arc<dyn ObjectStore>,
+    planner: Planner,
+    cached: Mutex<Option<Arc<Snapshot>>>,
+    /// Held while the object is read or written, never while a script is planned.
+    io: tokio::sync::Mutex<()>,
+}
+
+impl SharedCatalog {
+    pub(crate) fn new(store: Arc<dyn ObjectStore>, planner: Planner) -> Self {
+        Self { store, planner, cached: Mutex::default(), io: tokio::sync::Mutex::default() }
+    }
+
+    /// Returns the current version.
+    ///
+    /// # Errors
+    /// `Invalid` if it cannot be read. The next call tries again.
+    pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>> {
+        if let Some(snapshot) = self.cached().clone() {
+            return Ok(snapshot);
+        }
+        let _io = self.io.lock().await;
+        if let Some(snapshot) = self.cached().clone() {
+            return Ok(snapshot);
+        }
+        let snapshot = Arc::new(self.read().await.map_err(unreadable)?);
+        *self.cached() = Some(Arc::clone(&snapshot));
+        Ok(snapshot)
+    }
+
+    /// Replaces `base` with `catalog`. Returns `false`, and changes nothing, if `base` is outdated.
+    ///
+    /// # Errors
+    /// `Storage` if the catalog cannot be written.
+    pub(crate) async fn commit(&self, base: &Arc<Snapshot>, catalog: &Catalog) -> Result<bool> {
+        let _io = self.io.lock().await;
+        if !self.cached().as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
+            return Ok(false);
+        }
+        let mode = base.version.clone().map_or(PutMode::Create, PutMode::Update);
+        let body = catalog.to_script().into();
+        let written = self.store.put_opts(&Path::from(PATH), body, PutOptions::from(mode)).await;
+        // After a failure the stored version is unknown, so it is read again.
+        *self.cached() = written.as_ref().ok().map(|written| {
+            Arc::new(Snapshot { catalog: catalog.clone(), version: Some(written.clone().into()) })
+        });
+        written.map(|_| true).map_err(|error| Error::storage("write the catalog", error))
+    }
+
+    async fn read(&self) -> Result<Snapshot> {
+        let failed = |error| Error::storage("storage error", error);
+        let found = match self.store.get(&Path::from(PATH)).await {
+            Err(object_store::Error::NotFound { .. }) => return Ok(Snapshot::default()),
+            found => found.map_err(failed)?,
+        };
+        let version =
+            UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
+        let text = String::from_utf8(found.bytes().await.map_err(failed)?.into());
+        let text = text.map_err(|error| Error::Invalid(error.to_string()))?;
+        let catalog = self.parse(text).await?;
+        for unreadable in catalog.unreadable() {
+            let (name, reason) = (&unreadable.name, &unreadable.reason);
+            tracing::warn!(name, reason, "a definition could not be read back from the catalog");
+        }
+        Ok(Snapshot { catalog, version: Some(version) })
+    }
+
+    /// Parses the result of [`Catalog::to_script`].
+    async fn parse(&self, text: String) -> Result<Catalog> {
+        let planner = self.planner.clone();
+        let parsed = planning::on_thread(move || planner.catalog(&text)).await?;
+        parsed.map_err(|errors| Error::Invalid(errors.to_string()))
+    }
+
+    fn cached(&self) -> MutexGuard<'_, Option<Arc<Snapshot>>> {
+        // Nothing panics while the lock is held.
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn unreadable(cause: Error) -> Error {
+    Error::Invalid(format!(
+        "cannot read the catalog (sdfs:///{PATH}): {}; if it is damaged, replace it with \
+         `rainstorm fs put --force`, or start with an empty one after `rainstorm fs rm --force`",
+        Failure::from(cause).text()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+    use rainstorm_base::time::{ClockRef, SystemClock};
+
+    use super::*;
+
+    fn shared(store: &Arc<InMemory>) -> SharedCatalog {
+        let clock: ClockRef = Arc::new(SystemClock);
+        SharedCatalog::new(Arc::clone(store) as _, Planner::new(&clock))
+    }
+
+    #[tokio::test]
+    async fn a_commit_on_an_outdated_snapshot_changes_nothing() {
+        let store = Arc::new(InMemory::new());
+        let catalog = shared(&store);
+        let base = catalog.snapshot().await.unwrap();
+        let first = catalog.parse("CREATE VIEW a AS SELECT 1 AS x;".into()).await.unwrap();
+        let second = catalog.parse("CREATE VIEW b AS SELECT 2 AS x;".into()).await.unwrap();
+        assert!(catalog.commit(&base, &first).await.unwrap());
+        assert!(!catalog.commit(&base, &second).await.unwrap());
+        let stored = shared(&store).snapshot().await.unwrap();
+        assert_eq!(stored.catalog.to_script(), first.to_script());
+    }
+
+    #[tokio::test]
+    async fn an_unreadable_catalog_is_read_again_after_its_repair() {
+        let store = Arc::new(InMemory::new());
+        store.put(&Path::from(PATH), vec![0xff_u8, 0xfe].into()).await.unwrap();
+        let catalog = shared(&store);
+        let error = catalog.snapshot().await.unwrap_err().to_string();
+        assert!(error.starts_with("cannot read the catalog") && error.contains("utf-8"), "{error}");
+        store.put(&Path::from(PATH), "CREATE VIEW a AS SELECT 1 AS x;".into()).await.unwrap();
+        assert!(catalog.snapshot().await.unwrap().catalog.relation("a").is_some());
+    }
+}

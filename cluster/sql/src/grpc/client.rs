@@ -1,0 +1,227 @@
+//! What clients ask of the master.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::Stream;
+use object_store::path::Path;
+use prost::Message as _;
+use rainstorm_jobs::record::history as past_jobs;
+use rainstorm_jobs::{CheckpointStore, JobState, Message, WorkerId};
+use rainstorm_membership::{Member, Role};
+use rainstorm_proto::client::client_server::Client as ClientService;
+use rainstorm_proto::client::{
+    CancelJobReply, CancelJobRequest, DrainMemberReply, DrainMemberRequest, ExecuteEvent,
+    ExecuteRequest, Job, ListAdminStatesReply, ListAdminStatesRequest, ListJobsReply,
+    ListJobsRequest, MaintainMemberReply, MaintainMemberRequest, RemoveJobsReply,
+    RemoveJobsRequest, RemoveSavepointReply, RemoveSavepointRequest, SavepointReply,
+    SavepointRequest,
+};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+
+use crate::{Current, leading};
+
+/// Events that wait for a client.
+const QUEUED_EVENTS: usize = 16;
+
+/// Bytes of the jobs in one answer: what has failed may have much to tell.
+const JOBS_BYTES: usize = 16 << 20;
+
+/// Leaves the last of some jobs out that do not fit into so many bytes, and returns how many those are.
+fn leave_out(jobs: &mut Vec<Job>, bytes_max: usize) -> u64 {
+    let mut bytes = 0;
+    let fits = |job: &&Job| {
+        bytes += job.encoded_len();
+        bytes <= bytes_max
+    };
+    let fitting = jobs.iter().take_while(fits).count();
+    jobs.drain(fitting..).count() as u64
+}
+
+fn no_job(name: &str) -> Status {
+    Status::not_found(format!("there is no job {name}"))
+}
+
+/// Takes the path of a savepoint apart: the directory of its job's checkpoints, and its name there.
+fn savepoint_of(path: &str) -> Option<(Path, String)> {
+    let (directory, name) = path.rsplit_once("/manifests/")?;
+    let directory = Path::parse(directory).ok()?;
+    directory.as_ref().starts_with("jobs/").then(|| (directory, name.to_owned()))
+}
+
+/// Runs statements and looks after jobs.
+pub struct ClientFacing(pub(crate) Current);
+
+impl ClientFacing {
+    /// Finds a node by its name, also one that was given up.
+    fn node(&self, name: &str) -> Result<WorkerId, Status> {
+        let members = leading(&self.0)?.coordinator.node.members.list();
+        if members.iter().any(|member| member.name == name) {
+            return Ok(WorkerId::new(name));
+        }
+        let names: Vec<_> = members.iter().map(|member| member.name.as_str()).collect();
+        Err(Status::not_found(format!("there is no node {name}; there are {}", names.join(", "))))
+    }
+}
+
+#[tonic::async_trait]
+impl ClientService for ClientFacing {
+    type ExecuteStream = Pin<Box<dyn Stream<Item = Result<ExecuteEvent, Status>> + Send>>;
+
+    async fn execute(
+        &self,
+        request: Request<ExecuteRequest>,
+    ) -> Result<Response<Self::ExecuteStream>, Status> {
+        let (events, receiver) = mpsc::channel(QUEUED_EVENTS);
+        let scripts = Arc::clone(&leading(&self.0)?.scripts);
+        tokio::spawn(scripts.execute(request.into_inner(), None, events));
+        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+    }
+
+    async fn list_jobs(
+        &self,
+        request: Request<ListJobsRequest>,
+    ) -> Result<Response<ListJobsReply>, Status> {
+        let ListJobsRequest { name, with_tasks } = request.into_inner();
+        let all = &leading(&self.0)?.coordinator.jobs;
+        let mut jobs = if with_tasks { all.list_with_tasks() } else { all.list() };
+        jobs.retain(|job| name.is_empty() || job.id == name || job.name == name);
+        let left_out = leave_out(&mut jobs, JOBS_BYTES);
+        Ok(Response::new(ListJobsReply { jobs, left_out }))
+    }
+
+    async fn cancel_job(
+        &self,
+        request: Request<CancelJobRequest>,
+    ) -> Result<Response<CancelJobReply>, Status> {
+        let CancelJobRequest { job_id } = request.into_inner();
+        let cancelled = leading(&self.0)?.scripts.cancel_suspended(&job_id).await;
+        if cancelled.map_err(|error| Status::unavailable(error.to_string()))? {
+            return Ok(Response::new(CancelJobReply {}));
+        }
+        let job = leading(&self.0)?.coordinator.jobs.find_by_name(&job_id);
+        let job = job.ok_or_else(|| no_job(&job_id))?;
+        if job.state().is_end() {
+            let verb = if job.state() == JobState::Cancelled { "was" } else { "has" };
+            let text = format!("job {job_id} {verb} {} already", job.state().name());
+            return Err(Status::failed_precondition(text));
+        }
+        let mut running = leading(&self.0)?.coordinator.jobs.running_inserts(&job_id);
+        if running.is_empty() {
+            running.push(job);
+        }
+        for job in &running {
+            job.send(Message::Cancel);
+        }
+        for job in &running {
+            job.ended().await;
+        }
+        Ok(Response::new(CancelJobReply {}))
+    }
+
+    async fn savepoint(
+        &self,
+        request: Request<SavepointRequest>,
+    ) -> Result<Response<SavepointReply>, Status> {
+        let SavepointRequest { job_id } = request.into_inner();
+        let job = leading(&self.0)?
+            .coordinator
+            .jobs
+            .find_by_name(&job_id)
+            .ok_or_else(|| no_job(&job_id))?;
+        let saved = job.save().await;
+        let path = saved.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        Ok(Response::new(SavepointReply { path }))
+    }
+
+    async fn remove_savepoint(
+        &self,
+        request: Request<RemoveSavepointRequest>,
+    ) -> Result<Response<RemoveSavepointReply>, Status> {
+        let RemoveSavepointRequest { path } = request.into_inner();
+        let missing = || Status::not_found(format!("there is no savepoint {path}"));
+        let (directory, name) = savepoint_of(&path).ok_or_else(missing)?;
+        let node = &leading(&self.0)?.coordinator.node;
+        let store = CheckpointStore::new(Arc::clone(&node.files), directory, &node.writer);
+        let removed = store.remove_savepoint(&name).await;
+        let removed = removed.map_err(|error| Status::unavailable(error.to_string()))?;
+        if removed { Ok(Response::new(RemoveSavepointReply {})) } else { Err(missing()) }
+    }
+
+    async fn drain_member(
+        &self,
+        request: Request<DrainMemberRequest>,
+    ) -> Result<Response<DrainMemberReply>, Status> {
+        let DrainMemberRequest { name } = request.into_inner();
+        let node = self.node(&name)?;
+        let members = leading(&self.0)?.coordinator.node.members.members();
+        let works = |member: &Member| member.id == node && member.roles.contains(&Role::Worker);
+        if !members.iter().any(|(member, _)| works(member)) {
+            return Err(Status::failed_precondition(format!("node {name} runs no tasks")));
+        }
+        if !leading(&self.0)?.coordinator.admin.can_spare(&node) {
+            let text = format!("there is no other worker for the tasks of {name}");
+            return Err(Status::failed_precondition(text));
+        }
+        let remaining = leading(&self.0)?.coordinator.admin.drain(&node).await;
+        Ok(Response::new(DrainMemberReply { remaining }))
+    }
+
+    async fn maintain_member(
+        &self,
+        request: Request<MaintainMemberRequest>,
+    ) -> Result<Response<MaintainMemberReply>, Status> {
+        let MaintainMemberRequest { name, duration_ms } = request.into_inner();
+        let node = self.node(&name)?;
+        leading(&self.0)?
+            .coordinator
+            .admin
+            .maintain(node, Duration::from_millis(duration_ms))
+            .await;
+        Ok(Response::new(MaintainMemberReply {}))
+    }
+
+    async fn list_admin_states(
+        &self,
+        _request: Request<ListAdminStatesRequest>,
+    ) -> Result<Response<ListAdminStatesReply>, Status> {
+        let members = leading(&self.0)?.members().into_iter();
+        let states = members.map(|member| (member.name, member.admin_state)).collect();
+        Ok(Response::new(ListAdminStatesReply { states }))
+    }
+
+    async fn remove_jobs(
+        &self,
+        request: Request<RemoveJobsRequest>,
+    ) -> Result<Response<RemoveJobsReply>, Status> {
+        let RemoveJobsRequest { name } = request.into_inner();
+        if name.is_empty() {
+            return Err(Status::invalid_argument("a job has a name"));
+        }
+        let removed = leading(&self.0)?.coordinator.jobs.remove(&name);
+        let were_known = removed.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        let files = past_jobs::remove(&leading(&self.0)?.coordinator.node.files, &name).await;
+        let files = files.map_err(|error| Status::unavailable(error.to_string()))?;
+        if files == 0 && !were_known {
+            return Err(no_job(&name));
+        }
+        Ok(Response::new(RemoveJobsReply {}))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_jobs_are_left_out_where_all_do_not_fit() {
+        let job = |id: &str| Job { id: id.into(), error: "x".repeat(100), ..Job::default() };
+        let mut jobs = vec![job("new"), job("old"), job("oldest")];
+        assert_eq!(leave_out(&mut jobs, 1000), 0);
+        assert_eq!(leave_out(&mut jobs, 250), 1);
+        assert_eq!(jobs.iter().map(|job| &*job.id).collect::<Vec<_>>(), ["new", "old"]);
+    }
+}

@@ -1,0 +1,4 @@
+//! The gRPC services for clients.
+
+pub(crate) mod client;
+pub(crate) mod sessions;

@@ -1,0 +1,78 @@
+//! The service through which clients save and restore their sessions.
+
+use rainstorm_planner::Planner;
+use rainstorm_proto::session as proto;
+use rainstorm_proto::session::sessions_server::Sessions as SessionsService;
+use rainstorm_proto::session::{
+    CloseSessionReply, CloseSessionRequest, GetSessionRequest, OpenSessionReply, OpenSessionRequest,
+};
+use tonic::{Request, Response, Status};
+
+use crate::sessions::SessionState;
+use crate::{Current, leading, planning};
+
+/// Serves the sessions of the leader.
+pub struct SessionFacing(pub(crate) Current);
+
+#[tonic::async_trait]
+impl SessionsService for SessionFacing {
+    async fn open_session(
+        &self,
+        request: Request<OpenSessionRequest>,
+    ) -> Result<Response<OpenSessionReply>, Status> {
+        let OpenSessionRequest { session, state } = request.into_inner();
+        let master = leading(&self.0)?;
+        let planner = &master.scripts.planner;
+        if planner.sessions.get(&session).is_some() {
+            return Ok(Response::new(OpenSessionReply::default()));
+        }
+        let (state, lost) = restore(state.unwrap_or_default(), planner.planner.clone()).await;
+        planner.sessions.put(&session, state);
+        Ok(Response::new(OpenSessionReply { created: true, lost }))
+    }
+
+    async fn get_session(
+        &self,
+        request: Request<GetSessionRequest>,
+    ) -> Result<Response<proto::SessionState>, Status> {
+        let GetSessionRequest { session } = request.into_inner();
+        let state = leading(&self.0)?.scripts.planner.sessions.get(&session);
+        let state =
+            state.ok_or_else(|| Status::not_found(format!("there is no session {session}")))?;
+        let settings = state.settings.changed();
+        Ok(Response::new(proto::SessionState {
+            temporary_objects: state.temporary.to_script(),
+            settings: settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        }))
+    }
+
+    async fn close_session(
+        &self,
+        request: Request<CloseSessionRequest>,
+    ) -> Result<Response<CloseSessionReply>, Status> {
+        leading(&self.0)?.scripts.planner.sessions.close(&request.into_inner().session);
+        Ok(Response::new(CloseSessionReply {}))
+    }
+}
+
+/// Rebuilds a session from a client's copy. Also returns the parts that could not be rebuilt.
+async fn restore(saved: proto::SessionState, planner: Planner) -> (SessionState, Vec<String>) {
+    let (mut state, mut lost) = (SessionState::default(), Vec::new());
+    let script = saved.temporary_objects;
+    if !script.is_empty() {
+        let parse = move || planner.temporary_objects(&script).map_err(|errors| errors.to_string());
+        match planning::on_thread(parse).await.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok((temporary, unreadable)) => {
+                state.temporary = temporary;
+                lost.extend(
+                    unreadable.iter().map(|object| format!("a temporary object: {object}")),
+                );
+            }
+            Err(error) => lost.push(format!("all temporary objects: {error}")),
+        }
+    }
+    let settings = saved.settings.iter();
+    let refused = settings.filter_map(|(key, value)| state.settings.set(key, value).err());
+    lost.extend(refused.map(|invalid| format!("a setting: {invalid}")));
+    (state, lost)
+}

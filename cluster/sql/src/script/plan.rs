@@ -1,0 +1,41 @@
+//! Plans a script under supervision, and commits its definitions.
+
+use std::sync::atomic::AtomicU64;
+
+use rainstorm_jobs::JobState;
+use rainstorm_proto::client::ExecuteRequest;
+
+use super::Scripts;
+use crate::events::{Events, Stop};
+use crate::plan_script::{JOB_NAME, Planned};
+use crate::statements::{LISTING_DELAY, Listing};
+
+impl Scripts {
+    /// Plans a script and keeps what it defines. A client's script counts towards the limit and can be
+    /// cancelled while it is planned; a script that is `resumed` from an earlier master cannot.
+    pub(super) async fn plan(
+        &self,
+        request: &ExecuteRequest,
+        resumed: bool,
+        events: &Events,
+    ) -> Result<Planned, Stop> {
+        let _permit = (!resumed).then(|| self.statements.plannings.admit()).transpose()?;
+        let given = Some(&request.job_name).filter(|name| !name.is_empty());
+        let name = given.or_else(|| request.settings.get(JOB_NAME)).map(String::as_str);
+        let rows_out = &AtomicU64::new(0);
+        loop {
+            let planning = Box::pin(self.planner.plan(request));
+            let planned = if resumed {
+                planning.await?
+            } else {
+                let (state, delay) = (JobState::Created, LISTING_DELAY);
+                let listing = Listing { name, state, delay, rows_out };
+                self.statements.supervise(listing, events, planning).await?
+            };
+            // The commit is never interrupted: the cached catalog must match the stored one.
+            if self.planner.commit(&request.session, &planned).await? {
+                return Ok(planned);
+            }
+        }
+    }
+}

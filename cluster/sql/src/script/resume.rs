@@ -1,0 +1,111 @@
+//! Resumes the scripts that were submitted to earlier leaders.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_jobs::record::submitted::{names, read};
+use rainstorm_proto::client::execute_event::Event;
+use tokio::sync::mpsc;
+
+use super::Scripts;
+
+/// How long a leader waits for the nodes that hold a script's checkpoint. One that has just started knows no nodes.
+const FILES_TIMEOUT: Duration = Duration::from_mins(10);
+/// The first pause between two tries.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The longest pause between two tries to start a suspended script.
+const PAUSE_MAX: Duration = Duration::from_mins(1);
+
+/// Resumes every submitted script. It keeps trying until the term ends.
+pub(crate) async fn take_up(scripts: Arc<Scripts>) {
+    let mut pause = PAUSE;
+    let names = loop {
+        match names(&scripts.node.files).await {
+            Ok(names) => break names,
+            Err(error) => tracing::warn!(%error, "submitted scripts cannot be listed yet"),
+        }
+        scripts.node.clock.sleep(pause).await;
+        pause = (2 * pause).min(PAUSE_MAX);
+    };
+    join_all(names.iter().map(|name| resume_or_suspend(&scripts, name))).await;
+}
+
+/// Starts a script. If it cannot be read, planned or admitted, it is suspended and tried again.
+async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
+    let (mut pause, mut last_error) = (PAUSE, String::new());
+    while let Err(error) = resume(scripts, name).await {
+        let error = error.to_string();
+        if error != last_error {
+            tracing::error!(job_id = name, error, "a submitted script is suspended");
+        }
+        scripts.jobs.suspend(name, &error);
+        scripts.node.clock.sleep(pause).await;
+        (pause, last_error) = ((2 * pause).min(PAUSE_MAX), error);
+        // Somebody may have cancelled, removed or replaced it.
+        if scripts.jobs.suspended_of(name).is_empty() {
+            return;
+        }
+    }
+    tracing::info!(job_id = name, "a submitted script goes on");
+}
+
+async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
+    let clock = &scripts.node.clock;
+    let deadline = clock.instant() + FILES_TIMEOUT;
+    let found = loop {
+        match read(&scripts.node.files, &scripts.node.writer, name).await {
+            Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
+                tracing::info!(job_id = name, %error, "a submitted script waits for its files");
+                clock.sleep(PAUSE).await;
+            }
+            found => break found?,
+        }
+    };
+    let Some((id, request)) = found else { return Ok(()) };
+    // The events end once the script has started. The list of jobs shows what becomes of it.
+    let (events, mut unread) = mpsc::channel(1);
+    tokio::spawn(Arc::clone(scripts).execute(request, Some(id), events));
+    while let Some(event) = unread.recv().await {
+        if let Ok(event) = event
+            && let Some(Event::Failed(failed)) = event.event
+        {
+            let causes = std::iter::once(failed.message).chain(failed.causes);
+            return Err(Error::Invalid(causes.collect::<Vec<_>>().join(": ")));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use object_store::ObjectStore;
+    use rainstorm_jobs::record::submitted::Submitted;
+    use rainstorm_jobs::testing::LossyStore;
+    use rainstorm_proto::client::ExecuteRequest;
+
+    use super::*;
+    use crate::testing::master;
+
+    #[tokio::test]
+    async fn a_script_is_resumed_after_a_listing_has_failed() {
+        let store = Arc::new(LossyStore::default());
+        let files: Arc<dyn ObjectStore> = Arc::clone(&store) as _;
+        let text =
+            "CREATE TABLE b (n INT) WITH ('connector' = 'blackhole'); INSERT INTO b VALUES (1);";
+        let (text, job_name) = (text.to_owned(), "copy".to_owned());
+        let request =
+            ExecuteRequest { text, job_name, detached: true, ..ExecuteRequest::default() };
+        Submitted::new("id", &request, [].into()).write(&files, "copy").await.unwrap();
+        let master = master(&files).await;
+        store.fails_listing.store(true, Ordering::Relaxed);
+        take_up(Arc::clone(&master.scripts)).await;
+        assert!(!store.fails_listing.load(Ordering::Relaxed));
+        while master.coordinator.jobs.running_inserts("copy").is_empty() {
+            tokio::task::yield_now().await;
+        }
+    }
+}

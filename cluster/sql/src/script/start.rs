@@ -1,0 +1,134 @@
+//! Starts the job of a step.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::{Error, JobId};
+use rainstorm_jobs::{CheckpointStore, JobConfig, restore};
+use rainstorm_master::driver::JobRun;
+use rainstorm_master::driver::attempts::LastAttempt;
+use rainstorm_master::registry::job::Job;
+use rainstorm_master::registry::scale::{Scalable, Scale};
+use rainstorm_planner::script::JobPlan;
+use tokio::sync::mpsc;
+
+use super::{ScriptRun, is_durable};
+use crate::events::Stop;
+use crate::job_names;
+use crate::plan_script::Replanner;
+
+impl ScriptRun {
+    /// Starts it as it is planned, or as the last master had it running.
+    pub(super) async fn start(
+        &self,
+        number: usize,
+        plan: &JobPlan,
+        results: Option<mpsc::Sender<Bytes>>,
+    ) -> Result<Arc<Job>, Stop> {
+        let (scripts, store) = (&self.scripts, self.checkpoints(number));
+        let last_attempt = match self.submission.as_ref().filter(|_| self.is_taken_up) {
+            Some(submission) => LastAttempt::read(&scripts.node, &store, submission).await?,
+            None => None,
+        };
+        let config = self.config(number, plan, last_attempt.as_ref());
+        let scalable = self.scalable(number, plan, &config, last_attempt.as_ref()).await?;
+        let now = scripts.node.clock.now_ms();
+        let (job, messages) =
+            scripts.jobs.add(config.job.clone(), &self.name, config.durable, now)?;
+        let graph = Arc::clone(&scalable.graph);
+        if config.durable {
+            job.scales_by(scalable);
+        }
+        if config.durable && self.again.adapts {
+            tokio::spawn(scripts.rescaler.clone().adapt(Arc::downgrade(&job)));
+        }
+        let run = JobRun {
+            is_named: self.named && config.durable,
+            graph,
+            config,
+            store,
+            supersedes: self.superseded(number),
+            results,
+            submission: self.submission.clone(),
+            resumes: self.is_taken_up,
+            last_attempt,
+        };
+        tokio::spawn(scripts.runner.clone().drive(Arc::clone(&job), run, messages));
+        Ok(job)
+    }
+
+    fn job_id(&self, number: usize) -> JobId {
+        let id = self.job_ids.get(number - 1).cloned().unwrap_or_else(|| JobId::new(&self.name));
+        if self.claim.is_none() && self.named {
+            // Other scripts may run under the name, and reports find jobs by their ids.
+            return JobId::new(&format!("{id}-{}", job_names::short_id()));
+        }
+        id
+    }
+
+    fn config(&self, number: usize, plan: &JobPlan, last: Option<&LastAttempt>) -> JobConfig {
+        let (durable, default) = (is_durable(plan), JobConfig::new(self.job_id(number)));
+        // The script may have got on while this job has not.
+        let is_anew = last.is_some_and(|last| last.has_no_checkpoint(&last.head));
+        JobConfig {
+            durable,
+            adoptable: durable && self.submission.is_some(),
+            restore: self.restore_points.get(&number).copied().filter(|_| !is_anew),
+            from: self.from.clone().filter(|_| durable),
+            // Nobody waits for one that is detached.
+            scheduling_timeout: if self.detached {
+                Duration::MAX
+            } else {
+                default.scheduling_timeout
+            },
+            ..default
+        }
+    }
+
+    async fn scalable(
+        &self,
+        number: usize,
+        plan: &JobPlan,
+        config: &JobConfig,
+        last: Option<&LastAttempt>,
+    ) -> Result<Scalable, Error> {
+        let (graph, scale) = if let Some(LastAttempt { graph: Some(graph), record, .. }) = last {
+            (Arc::clone(graph), record.scale)
+        } else {
+            let graph = self.with_stored_ids(number, &plan.graph, config).await?;
+            let planned = self.again.scale_of(&plan.graph);
+            // A new leader may see no slots yet, and cannot tell a parallelism of 1 that was asked for from its default.
+            let asked = last.and_then(|last| last.record.scale.asked).or(planned.asked);
+            (Arc::new(graph), Scale { asked, ..planned })
+        };
+        let (planner, script) = (Arc::clone(&self.scripts.planner), Arc::clone(&self.again));
+        Ok(Scalable { replanner: Arc::new(Replanner { planner, script, number }), graph, scale })
+    }
+
+    /// Returns the graph with the ids of the checkpoint or savepoint that the job starts from.
+    async fn with_stored_ids(
+        &self,
+        number: usize,
+        graph: &JobGraph,
+        config: &JobConfig,
+    ) -> Result<JobGraph, Error> {
+        let manifest = match (config.restore.and(self.restored.get(&number)), &config.from) {
+            (Some(checkpoint), _) => self.checkpoints(number).manifest(checkpoint).await?,
+            (None, Some(path)) => restore::read_savepoint(&*self.scripts.node.files, path).await?,
+            (None, None) => return Ok(graph.clone()),
+        };
+        Ok(restore::with_stored_ids(graph, &manifest))
+    }
+
+    /// Returns the checkpoints of other steps that are garbage once this step's job has one of its
+    /// own: where a run starts anew, what the one before left of the steps that begin after it.
+    fn superseded(&self, number: usize) -> Vec<CheckpointStore> {
+        if self.restore.is_some() || self.first_to_end != Some(number) {
+            return Vec::new();
+        }
+        let later = self.durable_steps.iter().filter(|later| **later > number);
+        later.map(|number| self.checkpoints(*number)).collect()
+    }
+}

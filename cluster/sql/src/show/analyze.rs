@@ -1,0 +1,52 @@
+//! EXPLAIN ANALYZE: a plan, with what was measured while it ran.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
+use chrono::DateTime;
+use rainstorm_engine::Error;
+use rainstorm_engine::graph::Stage;
+use rainstorm_master::registry::job::Job;
+use rainstorm_master::summary::{by_stage, percent, short, total_ns};
+use rainstorm_planner::annotated_graph;
+use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
+
+use crate::events::{Events, Stop, show};
+
+/// Shows what the last attempt of a job has done so far.
+pub(crate) async fn job(job: &Job, events: &Events) -> Result<(), Stop> {
+    let unplaced = || Error::Invalid(format!("no task of job {} has run", job.id));
+    let (graph, stages) = (job.graph().ok_or_else(unplaced)?, by_stage(&job.tasks()));
+    let notes = |stage: &Stage| stages.get(&stage.id.0).map(notes).unwrap_or_default();
+    let text = annotated_graph(&graph, &notes);
+    show_plan("job graph", &text, events).await
+}
+
+fn notes(stage: &TaskMeasures) -> Vec<String> {
+    let [busy, idle, held] = [stage.busy_ns, stage.idle_ns, stage.back_pressured_ns]
+        .map(|ns| percent(ns, total_ns(stage)));
+    let whole = format!("busy {busy}, idle {idle}, back-pressured {held}");
+    std::iter::once(whole).chain(stage.operators.iter().map(note)).collect()
+}
+
+fn note(operator: &OperatorMeasures) -> String {
+    let OperatorMeasures { rows_in, rows_out, late_rows, state_bytes, .. } = *operator;
+    let rows = match &*operator.name {
+        "Source" => format!("{rows_out} rows out"),
+        "Sink" => format!("{rows_in} rows in"),
+        _ => format!("{rows_in} rows in, {rows_out} out"),
+    };
+    let mut parts = vec![rows, format!("{:.1} ms", operator.busy_ns as f64 / 1e6)];
+    parts.extend((late_rows > 0).then(|| format!("{late_rows} late")));
+    parts.extend((state_bytes > 0).then(|| format!("holds {}B", short(state_bytes as f64))));
+    let watermark = operator.watermark_ms.and_then(DateTime::from_timestamp_millis);
+    parts.extend(watermark.map(|time| format!("watermark {}", time.naive_utc())));
+    parts.join(", ")
+}
+
+pub(crate) async fn show_plan(kind: &str, text: &str, events: &Events) -> Result<(), Stop> {
+    let lines = StringViewArray::from_iter_values(format!("== {kind} ==\n{text}").lines());
+    let rows = RecordBatch::try_from_iter([("plan", Arc::new(lines) as ArrayRef)]);
+    let rows = rows.map_err(|error| Error::compute("show a plan", error))?;
+    show(events, rows.schema(), vec![rows]).await
+}

@@ -1,0 +1,39 @@
+//! `SHOW MEMBERS`.
+
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, Float64Array, RecordBatch, StringArray, TimestampMillisecondArray, UInt32Array,
+    UInt64Array,
+};
+use arrow::error::ArrowError;
+use rainstorm_proto::membership::MemberStatus;
+
+/// Returns a row per member.
+///
+/// # Errors
+/// Columns that do not fit together, which would be a bug.
+pub fn table_of_members(members: &[MemberStatus]) -> Result<RecordBatch, ArrowError> {
+    let text = |of: fn(&MemberStatus) -> String| -> ArrayRef {
+        Arc::new(StringArray::from_iter_values(members.iter().map(of)))
+    };
+    let incarnations = members.iter().map(|member| member.incarnation);
+    let slots = members.iter().map(|member| member.slots);
+    let round_trips = members.iter().map(|member| member.rtt_ms);
+    let since = members.iter().map(|member| member.since_ms);
+    let asked = members.iter().map(|member| Some(&*member.admin_state).filter(|it| !it.is_empty()));
+    RecordBatch::try_from_iter([
+        ("name", text(|member| member.name.clone())),
+        ("state", text(|member| member.state.clone())),
+        ("roles", text(|member| member.roles.join(","))),
+        ("slots", Arc::new(UInt32Array::from_iter_values(slots)) as ArrayRef),
+        ("rtt_ms", Arc::new(round_trips.collect::<Float64Array>())),
+        ("since", Arc::new(TimestampMillisecondArray::from_iter_values(since))),
+        ("address", text(|member| member.address.clone())),
+        ("incarnation", Arc::new(UInt64Array::from_iter_values(incarnations))),
+        ("uuid", text(|member| member.uuid.clone())),
+        ("version", text(|member| member.version.clone())),
+        ("zone", text(|member| member.zone.clone())),
+        ("admin_state", Arc::new(asked.collect::<StringArray>())),
+    ])
+}

@@ -1,0 +1,310 @@
+//! The deltas that the tasks of an attempt have written on this worker, and their compaction.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use rainstorm_engine::Result;
+use rainstorm_engine::state::file::Selection;
+use rainstorm_engine::state::{Merger, StateKind, StateTables, gather};
+use rainstorm_proto::worker::StateReference;
+use rainstorm_proto::worker::state_reference::Location;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::state_files::{self, PART_BYTES, PartWriter, beside, bytes_of, parts};
+
+/// The last files are merged once there are so many of less than so many bytes each. A row passes each tier once.
+const TIERS: [(usize, usize); 2] = [(32, PART_BYTES / 2), (16, PART_BYTES / 32)];
+/// A chain of fewer bytes is not worth compacting for its size.
+const COMPACTED_BYTES_MIN: usize = 4 << 20;
+
+/// Every checkpoint names the whole chain as it is then. So the worker need not learn which ones were committed:
+/// what a failed one wrote is in the next.
+#[derive(Default)]
+pub(crate) struct DeltaChain {
+    files: Vec<File>,
+    /// What comes behind them: deltas that are too small for a file, or could not be written.
+    unwritten: StateTables,
+    /// What was left when all files were last merged, in bytes.
+    compacted_bytes: usize,
+    compaction: Option<Compaction>,
+}
+
+#[derive(Clone)]
+struct File {
+    reference: StateReference,
+    /// What its rows take in memory.
+    row_bytes: usize,
+    has_tombstones: bool,
+}
+
+impl File {
+    fn new(reference: StateReference, tables: &StateTables) -> Self {
+        let mut kinds = tables.iter().map(|(_, table)| table.kind);
+        let has_tombstones = kinds.any(|kind| matches!(kind, StateKind::Tombstones { .. }));
+        Self { reference, row_bytes: bytes_of(tables), has_tombstones }
+    }
+}
+
+struct Compaction {
+    /// The files that it merges.
+    of: Range<usize>,
+    prefix: String,
+    merged: AbortOnDropHandle<Result<Vec<File>>>,
+}
+
+impl DeltaChain {
+    /// Adds the deltas of a checkpoint and returns all of the chain.
+    ///
+    /// # Errors
+    /// `Storage`; what was not written is kept for the next call.
+    pub(crate) async fn append(
+        &mut self,
+        deltas: StateTables,
+        writer: &mut PartWriter,
+    ) -> Result<Vec<StateReference>> {
+        let (unwritten, is_first) = (std::mem::take(&mut self.unwritten), self.files.is_empty());
+        let mut parts = beside(move || merge(unwritten, deltas, is_first).map(parts)).await?;
+        let mut inline = None;
+        while let Some(part) = parts.pop_front() {
+            match writer.write(part.clone(), parts.is_empty()).await {
+                Ok(reference @ StateReference { location: Some(Location::Inline(_)), .. }) => {
+                    (inline, self.unwritten) = (Some(reference), part);
+                }
+                Ok(reference) => self.files.push(File::new(reference, &part)),
+                Err(error) => {
+                    self.unwritten = std::iter::once(part).chain(parts).flatten().collect();
+                    return Err(error);
+                }
+            }
+        }
+        if let Some(compaction) = self.compaction.take_if(|it| it.merged.is_finished()) {
+            self.take_merged(compaction).await;
+        }
+        Ok(self.files.iter().map(|file| file.reference.clone()).chain(inline).collect())
+    }
+
+    /// Writes what stands of the chain anew and returns that, from which the chain goes on.
+    ///
+    /// # Errors
+    /// `Storage`; the chain is as it was.
+    pub(crate) async fn rewrite(&mut self, writer: &mut PartWriter) -> Result<Vec<StateReference>> {
+        self.compaction = None;
+        self.files = merge_files(&self.files, self.unwritten.clone(), true, writer).await?;
+        self.unwritten.clear();
+        self.compacted_bytes = self.files.iter().map(|file| file.row_bytes).sum();
+        Ok(self.files.iter().map(|file| file.reference.clone()).collect())
+    }
+
+    async fn take_merged(&mut self, Compaction { of, merged, .. }: Compaction) {
+        match merged.await {
+            Ok(Ok(files)) => {
+                if of.start == 0 {
+                    self.compacted_bytes = files.iter().map(|file| file.row_bytes).sum();
+                }
+                self.files.splice(of, files);
+            }
+            Ok(Err(error)) => tracing::warn!(%error, "deltas are not compacted for now"),
+            Err(error) => tracing::error!(%error, "the compaction of deltas has stopped"),
+        }
+    }
+
+    /// Begins a compaction where one is due; the operators hold `held_bytes`. Returns what the paths of the one that
+    /// is under way begin with: the checkpoint has to keep them from being collected.
+    pub(crate) fn compact(&mut self, held_bytes: usize, writer: &PartWriter) -> Option<String> {
+        if self.compaction.is_none() {
+            let of = self.first_due(held_bytes)?..self.files.len();
+            let prefix = format!("{}merged-", writer.prefix);
+            let mut writer = PartWriter::new(Arc::clone(&writer.store), prefix.clone());
+            let (files, is_first) = (self.files[of.clone()].to_vec(), of.start == 0);
+            let merged = tokio::spawn(async move {
+                merge_files(&files, Vec::new(), is_first, &mut writer).await
+            });
+            self.compaction =
+                Some(Compaction { of, prefix, merged: AbortOnDropHandle::new(merged) });
+        }
+        self.compaction.as_ref().map(|compaction| compaction.prefix.clone())
+    }
+
+    /// Returns from which file on the chain is to be merged. All of it is once half must be void, so that state
+    /// which only grows is never rewritten, also where its rows share their strings in memory.
+    fn first_due(&self, held_bytes: usize) -> Option<usize> {
+        let bytes: usize = self.files.iter().map(|file| file.row_bytes).sum();
+        let has_void = self.files.iter().any(|file| file.has_tombstones);
+        if has_void && bytes > COMPACTED_BYTES_MIN.max(2 * held_bytes.max(self.compacted_bytes)) {
+            return Some(0);
+        }
+        TIERS.into_iter().find_map(|(count, bytes_max)| {
+            let small =
+                self.files.iter().rev().take_while(|file| file.row_bytes < bytes_max).count();
+            (small >= count).then(|| self.files.len() - small)
+        })
+    }
+}
+
+/// Makes one delta of two. The first of a chain needs no tombstones.
+fn merge(mut older: StateTables, newer: StateTables, is_first: bool) -> Result<StateTables> {
+    if older.is_empty() {
+        return Ok(newer);
+    }
+    older.extend(newer);
+    let mut merger = Merger::default();
+    let standing = merger.older(older)?;
+    behind_tombstones(merger, standing, is_first)
+}
+
+fn behind_tombstones(merger: Merger, standing: StateTables, is_first: bool) -> Result<StateTables> {
+    let mut tables = if is_first { Vec::new() } else { merger.tombstones()? };
+    tables.extend(gather(standing)?);
+    Ok(tables)
+}
+
+/// Writes what stands of files and of the deltas behind them anew, holding about two files at a time.
+async fn merge_files(
+    files: &[File],
+    newest: StateTables,
+    is_first: bool,
+    writer: &mut PartWriter,
+) -> Result<Vec<File>> {
+    let (mut merger, mut merged) = (Merger::default(), Vec::new());
+    let mut standing = merger.older(newest)?;
+    for file in files.iter().rev() {
+        let tables = state_files::read(&*writer.store, &file.reference, &Selection::all()).await?;
+        standing.splice(..0, merger.older(tables)?);
+        if bytes_of(&standing) >= PART_BYTES {
+            merged.push(write_file(gather(std::mem::take(&mut standing))?, writer).await?);
+        }
+        tokio::task::yield_now().await;
+    }
+    let oldest = behind_tombstones(merger, standing, is_first)?;
+    if !oldest.is_empty() {
+        merged.push(write_file(oldest, writer).await?);
+    }
+    merged.reverse();
+    Ok(merged)
+}
+
+async fn write_file(tables: StateTables, writer: &mut PartWriter) -> Result<File> {
+    Ok(File::new(writer.write(tables.clone(), false).await?, &tables))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt64Array};
+    use arrow::datatypes::UInt64Type;
+    use rainstorm_engine::OperatorId;
+    use rainstorm_engine::state::StateTable;
+    use rainstorm_jobs::testing::{Fate, LossyStore};
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    fn table(kind: StateKind, columns: [Vec<u64>; 2]) -> (OperatorId, StateTable) {
+        let columns = columns.map(|values| ("n", Arc::new(UInt64Array::from(values)) as ArrayRef));
+        let rows = RecordBatch::try_from_iter(columns).unwrap();
+        (OperatorId(1), StateTable { name: "t".into(), version: 1, kind, rows, key_groups: None })
+    }
+
+    /// Drops some values and puts others into half of their slots. Returns the delta.
+    fn change(values: &mut BTreeMap<u64, u64>, random: &mut StdRng) -> StateTables {
+        let (first, count) =
+            (random.random_range(0..100_000), [2, 400, 14_000, 14_000][random.random_range(0..4)]);
+        (first..first + count).for_each(|slot| _ = values.remove(&slot));
+        let slots: Vec<u64> = (first..first + count).step_by(2).collect();
+        let new: Vec<u64> = slots.iter().map(|_| random.random()).collect();
+        values.extend(slots.iter().zip(&new));
+        vec![
+            table(StateKind::Tombstones { subtask: 0 }, [vec![first], vec![count]]),
+            table(StateKind::Delta { subtask: 0 }, [new, slots]),
+        ]
+    }
+
+    async fn restored(store: &LossyStore, state: &[StateReference]) -> Vec<(u64, u64)> {
+        let mut found = Vec::new();
+        for (_, table) in state_files::restore(store, state, &Selection::all()).await.unwrap() {
+            let column = |index: usize| {
+                table.rows.column(index).as_primitive::<UInt64Type>().values().to_vec()
+            };
+            found.extend(column(1).into_iter().zip(column(0)));
+        }
+        found.sort_unstable();
+        found
+    }
+
+    #[tokio::test]
+    async fn a_chain_stays_short_and_whole_through_lost_writes_and_compactions() {
+        let (store, mut random) = (Arc::new(LossyStore::default()), StdRng::seed_from_u64(1));
+        let (mut chain, mut values) = (DeltaChain::default(), BTreeMap::new());
+        let (mut failures, mut firsts) = (0, Vec::new());
+        for epoch in 0..300 {
+            if random.random_bool(0.1) {
+                store.doom(&[[Fate::Lost, Fate::AnswerLost][epoch % 2]]);
+            }
+            let mut writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
+            let Ok(state) = chain.append(change(&mut values, &mut random), &mut writer).await
+            else {
+                failures += 1;
+                continue;
+            };
+            chain.compact(16 * values.len(), &writer);
+            assert!(state.len() < 50, "{} files at {epoch}", state.len());
+            if epoch % 10 == 0 {
+                assert!(
+                    restored(&store, &state).await.into_iter().eq(values.clone()),
+                    "at {epoch}"
+                );
+                if let Some(compaction) = chain.compaction.take() {
+                    firsts.push(compaction.of.start);
+                    chain.take_merged(compaction).await;
+                }
+            }
+        }
+        assert!(
+            failures > 0 && firsts.contains(&0) && firsts.iter().any(|first| *first > 0),
+            "{firsts:?}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_rewritten_chain_has_only_new_files_and_nothing_void() {
+        let (store, mut random) = (Arc::new(LossyStore::default()), StdRng::seed_from_u64(2));
+        let (mut chain, mut values) = (DeltaChain::default(), BTreeMap::new());
+        for epoch in 0..40 {
+            let mut writer = PartWriter::new(Arc::clone(&store) as _, format!("{epoch}-"));
+            let mut state =
+                chain.append(change(&mut values, &mut random), &mut writer).await.unwrap();
+            if epoch % 5 == 4 {
+                store.doom(&[Fate::Lost]);
+                chain.rewrite(&mut writer).await.unwrap_err();
+                state = chain.rewrite(&mut writer).await.unwrap();
+                let is_own = |it: &StateReference| matches!(&it.location, Some(Location::Path(path)) if path.starts_with(&writer.prefix));
+                assert!(state.iter().all(is_own), "{state:?}");
+                assert_eq!(chain.compacted_bytes, 16 * values.len());
+            }
+            chain.compact(0, &writer);
+            assert!(restored(&store, &state).await.into_iter().eq(values.clone()), "at {epoch}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_chain_that_only_grows_is_not_rewritten_however_little_it_takes_in_memory() {
+        let mut writer = PartWriter::new(Arc::new(LossyStore::default()), String::new());
+        let mut chain = DeltaChain::default();
+        let slots: Vec<u64> = (0..COMPACTED_BYTES_MIN as u64 / 8).collect();
+        let delta = table(StateKind::Delta { subtask: 0 }, [slots.clone(), slots.clone()]);
+        chain.append(vec![delta.clone()], &mut writer).await.unwrap();
+        assert_eq!(chain.first_due(0), None);
+        let void = table(StateKind::Tombstones { subtask: 0 }, [vec![0], vec![slots.len() as u64]]);
+        chain.append(vec![void, delta], &mut writer).await.unwrap();
+        assert_eq!(chain.first_due(0), Some(0));
+    }
+
+    #[test]
+    fn large_tables_are_cut_into_parts() {
+        let rows = 5 * PART_BYTES / 16;
+        let parts = parts(vec![table(StateKind::Full, [vec![0; rows], vec![0; rows]])]);
+        assert_eq!(parts.iter().map(bytes_of).collect::<Vec<_>>(), [PART_BYTES; 5]);
+    }
+}

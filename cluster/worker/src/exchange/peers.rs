@@ -1,0 +1,54 @@
+//! Connections to other workers, one per address.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rainstorm_engine::{Error, Result};
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::dial::{self, Caller};
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::worker::worker_client::WorkerClient;
+
+/// A worker to talk to.
+#[derive(Debug, Clone)]
+pub(crate) struct Peer {
+    pub(crate) worker: Arc<str>,
+    pub(crate) address: Arc<str>,
+}
+
+/// The connections of this process. They are made when first used and again after they broke.
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    caller: Caller,
+    channels: Mutex<HashMap<Arc<str>, Connection>>,
+}
+
+impl Peers {
+    /// Starts without connections; `caller` is who makes them.
+    pub(crate) fn new(caller: Caller) -> Self {
+        Self { caller, channels: Mutex::default() }
+    }
+
+    /// Returns a client of a worker.
+    ///
+    /// # Errors
+    /// `Invalid` where the address is none.
+    pub(crate) fn client(&self, peer: &Peer) -> Result<WorkerClient<Connection>> {
+        // Nothing panics while the lock is held.
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let channel = if let Some(channel) = channels.get(&peer.address) {
+            channel.clone()
+        } else {
+            let channel =
+                dial::exchange_connection(&peer.address, &self.caller).map_err(|error| {
+                    let Peer { worker, address } = peer;
+                    Error::Invalid(format!("address '{address}' of worker {worker}: {error}"))
+                })?;
+            channels.insert(Arc::clone(&peer.address), channel.clone());
+            channel
+        };
+        Ok(WorkerClient::new(channel)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+    }
+}

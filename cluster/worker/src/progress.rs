@@ -1,0 +1,106 @@
+//! What the tasks of an attempt have done so far.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use rainstorm_engine::graph::{JobGraph, Stage};
+use rainstorm_engine::state::Counts;
+use rainstorm_engine::task::{self, Activity, Meter, TaskId, TaskMetrics};
+use rainstorm_proto::master::Progress;
+use rainstorm_proto::monitor::{OperatorMeasures, SplitWatermark, TableWatermark, TaskMeasures};
+
+/// Adds up the counters of tasks.
+pub(crate) fn gather(graph: &JobGraph, metrics: &BTreeMap<TaskId, Arc<TaskMetrics>>) -> Progress {
+    let (mut counts, mut watermark) = (Counts::default(), None);
+    for (task, counters) in metrics {
+        let stage = graph.stage(task.stage);
+        counts += counts_of_job(stage, counters.counts());
+        if stage.source.as_ref().is_some_and(|source| source.watermark.is_some()) {
+            let mark = counters.inlet.watermark_ms.load(Relaxed);
+            watermark = Some(watermark.map_or(mark, |lowest: i64| lowest.min(mark)));
+        }
+    }
+    let watermark_ms = watermark.filter(|mark| *mark > i64::MIN);
+    Progress { watermark_ms, ..to_wire(counts) }
+}
+
+/// Returns what a task of a stage adds to the counts of its job: rows that are read count at sources,
+/// rows that are written at sinks.
+pub(crate) fn counts_of_job(stage: &Stage, counts: Counts) -> Counts {
+    Counts {
+        rows_in: if stage.source.is_some() { counts.rows_in } else { 0 },
+        rows_out: if stage.sink.is_some() { counts.rows_out } else { 0 },
+        ..counts
+    }
+}
+
+/// Writes counts.
+pub(crate) fn to_wire(counts: Counts) -> Progress {
+    Progress {
+        rows_in: counts.rows_in,
+        rows_out: counts.rows_out,
+        late_rows: counts.late_rows,
+        untimed_rows: counts.untimed_rows,
+        skipped_rows: counts.skipped_rows,
+        unmatched_retractions: counts.unmatched_retractions,
+        expired_retractions: counts.expired_retractions,
+        crowded_keys: counts.crowded_keys,
+        ..Progress::default()
+    }
+}
+
+/// Reads the measures of a task on the worker `node`.
+pub(crate) fn measures(
+    node: &str,
+    stage: &Stage,
+    subtask: usize,
+    metrics: &TaskMetrics,
+) -> TaskMeasures {
+    let ns = |activity| metrics.times.total(activity).as_nanos() as u64;
+    let Counts { rows_in, rows_out, .. } = metrics.counts();
+    TaskMeasures {
+        stage: stage.id.0,
+        subtask: subtask as u32,
+        node: node.to_owned(),
+        busy_ns: ns(Activity::Busy),
+        idle_ns: ns(Activity::Idle),
+        back_pressured_ns: ns(Activity::BackPressured),
+        operators: stage.operator_names().zip(metrics.meters(stage)).map(of_operator).collect(),
+        rows_in,
+        rows_out,
+        watermark: table_watermark(stage, metrics),
+    }
+}
+
+fn table_watermark(stage: &Stage, metrics: &TaskMetrics) -> Option<TableWatermark> {
+    let source = stage.source.as_ref().filter(|source| source.watermark.is_some())?;
+    let splits = metrics.watermark_splits();
+    let to_wire = |split: task::SplitWatermark| SplitWatermark {
+        watermark_ms: Some(split.watermark).filter(|ms| *ms > i64::MIN),
+        split: split.split,
+    };
+    Some(TableWatermark {
+        table: source.table.clone(),
+        advanced_by: splits.advanced_by.map(to_wire),
+        held_by: splits.held_by.map(to_wire),
+    })
+}
+
+fn of_operator((name, meter): (&str, &Meter)) -> OperatorMeasures {
+    // Operators that delay a watermark move the first and the last one a little.
+    let is_a_time = |ms: &i64| (i64::MIN / 2..i64::MAX / 2).contains(ms);
+    OperatorMeasures {
+        name: name.to_owned(),
+        rows_in: meter.input.rows.load(Relaxed),
+        rows_out: meter.output.rows.load(Relaxed),
+        batches_in: meter.input.batches.load(Relaxed),
+        batches_out: meter.output.batches.load(Relaxed),
+        bytes_in: meter.input.bytes.load(Relaxed),
+        bytes_out: meter.output.bytes.load(Relaxed),
+        busy_ns: meter.busy_ns.load(Relaxed),
+        late_rows: meter.late_rows.load(Relaxed),
+        state_bytes: meter.state_bytes.load(Relaxed),
+        watermark_ms: Some(meter.watermark_ms.load(Relaxed)).filter(is_a_time),
+    }
+}

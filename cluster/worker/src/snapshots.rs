@@ -1,0 +1,343 @@
+//! Gathers the snapshots of all tasks of an attempt on this worker. Does no I/O.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_engine::connector::{Committable, SplitState};
+use rainstorm_engine::graph::JobGraph;
+use rainstorm_engine::memory::Hold;
+use rainstorm_engine::state::{Counts, StateKind, StateTables, TaskSnapshot};
+use rainstorm_engine::task::TaskId;
+use rainstorm_engine::{Epoch, OperatorId};
+use rainstorm_jobs::Trigger;
+
+use crate::progress::counts_of_job;
+
+/// What the tasks here keep at one checkpoint.
+#[derive(Debug, Default)]
+pub(crate) struct Gathered {
+    pub(crate) tables: StateTables,
+    /// Whether the checkpoint is to share no file with those before it.
+    pub(crate) is_full: bool,
+    /// What the operators hold, in bytes.
+    pub(crate) held_bytes: usize,
+    pub(crate) splits: BTreeMap<OperatorId, Vec<SplitState>>,
+    pub(crate) committables: BTreeMap<OperatorId, Vec<(Epoch, Committable)>>,
+    /// Keep the tables in the books of memory.
+    pub(crate) holds: Vec<Arc<Hold>>,
+    /// What was counted by then.
+    pub(crate) counts: Counts,
+    /// The longest time that a task waited for all its barriers.
+    pub(crate) alignment: Duration,
+}
+
+impl Gathered {
+    fn take_deltas(&mut self, snapshot: &mut TaskSnapshot) {
+        for (operator, tables) in &mut snapshot.operators {
+            let deltas = tables.extract_if(.., |table| table.kind != StateKind::Full);
+            self.tables.extend(deltas.map(|table| (*operator, table)));
+        }
+    }
+}
+
+/// The snapshots that have come and are not reported yet.
+pub(crate) struct Snapshots {
+    graph: Arc<JobGraph>,
+    tasks: BTreeMap<TaskId, Pending>,
+    /// Checkpoints that were asked for and are not reported yet.
+    triggered: BTreeMap<Epoch, Trigger>,
+    reported: Epoch,
+}
+
+struct Pending {
+    source: Option<OperatorId>,
+    sink: Option<OperatorId>,
+    /// Snapshots by checkpoint.
+    taken: BTreeMap<Epoch, TaskSnapshot>,
+    /// Stands for the snapshots of all later checkpoints.
+    finished: Option<TaskSnapshot>,
+    /// What the sink made ready, with the first checkpoint that covers it. It stays until that or a later
+    /// one is committed: neither a checkpoint that fails nor a master that dies takes it along.
+    committables: Vec<(Epoch, Committable)>,
+    /// What it made ready at its end, until a checkpoint comes to cover that.
+    last: Vec<Committable>,
+}
+
+impl Snapshots {
+    pub(crate) fn new(graph: &Arc<JobGraph>, tasks: impl Iterator<Item = TaskId>) -> Self {
+        let pending = |task: TaskId| {
+            let stage = graph.stage(task.stage);
+            let pending = Pending {
+                source: stage.source.as_ref().map(|source| source.id),
+                sink: stage.sink.as_ref().map(|sink| sink.id),
+                taken: BTreeMap::new(),
+                finished: None,
+                committables: Vec::new(),
+                last: Vec::new(),
+            };
+            (task, pending)
+        };
+        let tasks = tasks.map(pending).collect();
+        Self {
+            graph: Arc::clone(graph),
+            tasks,
+            triggered: BTreeMap::new(),
+            reported: Epoch::default(),
+        }
+    }
+
+    /// Notes that a checkpoint is wanted: tasks that have finished need no barrier for it.
+    pub(crate) fn trigger(&mut self, trigger: Trigger) {
+        self.triggered.insert(trigger.epoch, trigger);
+        for pending in self.tasks.values_mut() {
+            pending.committables.retain(|(epoch, _)| *epoch > trigger.committed);
+        }
+    }
+
+    pub(crate) fn snapshot(
+        &mut self,
+        task: TaskId,
+        epoch: Epoch,
+        snapshot: TaskSnapshot,
+        committables: Vec<Committable>,
+    ) {
+        let Some(pending) = self.tasks.get_mut(&task) else { return };
+        pending.taken.insert(epoch, snapshot);
+        pending.committables.extend(committables.into_iter().map(|made| (epoch, made)));
+    }
+
+    pub(crate) fn finished(
+        &mut self,
+        task: TaskId,
+        snapshot: TaskSnapshot,
+        committables: Vec<Committable>,
+    ) {
+        let Some(pending) = self.tasks.get_mut(&task) else { return };
+        pending.finished = Some(snapshot);
+        pending.last = committables;
+    }
+
+    /// Returns the next checkpoint that all tasks have passed, each once. Barriers of other workers may come before
+    /// the trigger does, which says what kind of checkpoint it is.
+    pub(crate) fn next_complete(&mut self) -> Option<(Epoch, Gathered)> {
+        let is_complete =
+            |epoch| epoch > self.reported && self.tasks.values().all(|it| it.has(epoch));
+        let Trigger { epoch, is_full, .. } =
+            *self.triggered.values().find(|it| is_complete(it.epoch))?;
+        self.reported = epoch;
+        self.triggered.retain(|other, _| *other > epoch);
+        let mut gathered = Gathered { is_full, ..Gathered::default() };
+        for (task, pending) in &mut self.tasks {
+            if let Some(counts) = pending.give(epoch, &mut gathered) {
+                gathered.counts += counts_of_job(self.graph.stage(task.stage), counts);
+            }
+        }
+        Some((epoch, gathered))
+    }
+}
+
+impl Pending {
+    fn has(&self, epoch: Epoch) -> bool {
+        self.taken.contains_key(&epoch) || self.finished_before(epoch)
+    }
+
+    /// A task that has finished has passed all barriers that it ever will.
+    fn finished_before(&self, epoch: Epoch) -> bool {
+        self.finished.is_some() && self.taken.keys().next_back().is_none_or(|last| *last < epoch)
+    }
+
+    /// Hands in what belongs to a checkpoint, and returns what the task had counted by then.
+    fn give(&mut self, epoch: Epoch, gathered: &mut Gathered) -> Option<Counts> {
+        let taken = self.taken.remove(&epoch);
+        // Deltas build on those of checkpoints that never became complete.
+        for (_, mut skipped) in self.taken.extract_if(..epoch, |_, _| true) {
+            gathered.take_deltas(&mut skipped);
+        }
+        if let (None, Some(finished)) = (&taken, &mut self.finished) {
+            gathered.take_deltas(finished);
+            self.committables.extend(self.last.drain(..).map(|made| (epoch, made)));
+        }
+        let snapshot = taken.or_else(|| self.finished.clone())?;
+        gathered.holds.extend(snapshot.holds);
+        gathered.held_bytes += snapshot.held_bytes;
+        gathered.alignment = gathered.alignment.max(snapshot.alignment);
+        let tables = snapshot.operators.into_iter();
+        gathered.tables.extend(
+            tables.flat_map(|(operator, tables)| {
+                tables.into_iter().map(move |table| (operator, table))
+            }),
+        );
+        if let Some(source) = self.source {
+            gathered.splits.entry(source).or_default().extend(snapshot.splits);
+        }
+        if let Some(sink) = self.sink {
+            let made = gathered.committables.entry(sink).or_default();
+            made.extend(self.committables.iter().filter(|(at, _)| *at <= epoch).cloned());
+        }
+        Some(snapshot.counts)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rainstorm_engine::StageId;
+    use rainstorm_engine::graph::{ChangelogMode, JobSettings, SinkSpec, SinkTarget, Stage};
+
+    use super::*;
+
+    const SINK: OperatorId = OperatorId(9);
+
+    fn task(subtask: usize) -> TaskId {
+        TaskId { stage: StageId(0), subtask }
+    }
+
+    /// Two subtasks of a stage that is a sink.
+    fn two_tasks() -> Snapshots {
+        let sink = SinkSpec {
+            id: SINK,
+            table: "out".into(),
+            target: SinkTarget::Client,
+            schema: std::sync::Arc::new(arrow::datatypes::Schema::empty()),
+            changelog: ChangelogMode::AppendOnly,
+            upsert_key: None,
+        };
+        let (id, parallelism, source, chain) = (StageId(0), 2, None, Vec::new());
+        let stages = vec![Stage { id, parallelism, source, chain, sink: Some(sink) }];
+        let graph = JobGraph { stages, edges: Vec::new(), settings: JobSettings::default() };
+        Snapshots::new(&Arc::new(graph), [task(0), task(1)].into_iter())
+    }
+
+    /// Asks for a checkpoint, after the one before it was committed.
+    fn trigger(snapshots: &mut Snapshots, epoch: u64) {
+        trigger_after(snapshots, epoch, epoch - 1);
+    }
+
+    fn trigger_after(snapshots: &mut Snapshots, epoch: u64, committed: u64) {
+        snapshots.trigger(Trigger {
+            epoch: Epoch(epoch),
+            committed: Epoch(committed),
+            is_full: false,
+        });
+    }
+
+    fn pass(snapshots: &mut Snapshots, subtask: usize, epoch: u64, made: &str) {
+        let made = vec![Committable(made.into())];
+        snapshots.snapshot(task(subtask), Epoch(epoch), TaskSnapshot::default(), made);
+    }
+
+    fn finish(snapshots: &mut Snapshots, subtask: usize, made: &str) {
+        snapshots.finished(task(subtask), TaskSnapshot::default(), vec![Committable(made.into())]);
+    }
+
+    /// Expects the next complete checkpoint, with what was made ready for it.
+    fn check(snapshots: &mut Snapshots, expected: Option<(u64, &[&str])>) {
+        let complete = snapshots.next_complete().map(|(epoch, mut gathered)| {
+            let made = gathered.committables.remove(&SINK).unwrap_or_default();
+            (epoch.0, made.into_iter().map(|(_, made)| made.0).collect::<Vec<_>>())
+        });
+        let expected = expected
+            .map(|(epoch, made)| (epoch, made.iter().map(ToString::to_string).collect::<Vec<_>>()));
+        assert_eq!(complete, expected);
+    }
+
+    #[test]
+    fn a_checkpoint_is_complete_when_all_tasks_have_passed_it_and_reported_once() {
+        let mut snapshots = two_tasks();
+        trigger(&mut snapshots, 1);
+        pass(&mut snapshots, 0, 1, "a1");
+        check(&mut snapshots, None);
+        pass(&mut snapshots, 0, 2, "a2");
+        pass(&mut snapshots, 1, 1, "b1");
+        check(&mut snapshots, Some((1, &["a1", "b1"])));
+        check(&mut snapshots, None);
+        trigger(&mut snapshots, 1);
+        check(&mut snapshots, None);
+        trigger(&mut snapshots, 2);
+        pass(&mut snapshots, 1, 2, "b2");
+        check(&mut snapshots, Some((2, &["a2", "b2"])));
+    }
+
+    #[test]
+    fn a_finished_task_stands_for_every_later_checkpoint_and_hands_in_its_last_output_once() {
+        let mut snapshots = two_tasks();
+        pass(&mut snapshots, 0, 1, "a1");
+        finish(&mut snapshots, 0, "a-end");
+        pass(&mut snapshots, 1, 1, "b1");
+        check(&mut snapshots, None);
+        trigger(&mut snapshots, 1);
+        check(&mut snapshots, Some((1, &["a1", "b1"])));
+        trigger(&mut snapshots, 2);
+        pass(&mut snapshots, 1, 2, "b2");
+        check(&mut snapshots, Some((2, &["a-end", "b2"])));
+        finish(&mut snapshots, 1, "b-end");
+        check(&mut snapshots, None);
+        trigger(&mut snapshots, 3);
+        check(&mut snapshots, Some((3, &["b-end"])));
+        trigger(&mut snapshots, 4);
+        check(&mut snapshots, Some((4, &[])));
+    }
+
+    #[test]
+    fn what_ends_before_the_first_checkpoint_of_a_later_attempt_is_in_that() {
+        let mut snapshots = two_tasks();
+        finish(&mut snapshots, 0, "a");
+        trigger(&mut snapshots, 7);
+        finish(&mut snapshots, 1, "b");
+        let (_, gathered) = snapshots.next_complete().unwrap();
+        let expected = ["a", "b"].map(|made| (Epoch(7), Committable(made.into())));
+        assert_eq!(gathered.committables[&SINK], expected);
+    }
+
+    #[test]
+    fn what_was_made_ready_is_reported_until_it_is_committed() {
+        let mut snapshots = two_tasks();
+        finish(&mut snapshots, 0, "a");
+        trigger(&mut snapshots, 1);
+        pass(&mut snapshots, 1, 1, "b1");
+        check(&mut snapshots, Some((1, &["a", "b1"])));
+        trigger_after(&mut snapshots, 2, 0);
+        pass(&mut snapshots, 1, 2, "b2");
+        check(&mut snapshots, Some((2, &["a", "b1", "b2"])));
+        trigger(&mut snapshots, 3);
+        pass(&mut snapshots, 1, 3, "b3");
+        check(&mut snapshots, Some((3, &["b3"])));
+    }
+
+    #[test]
+    fn what_was_made_ready_for_a_checkpoint_that_was_left_out_comes_with_the_next() {
+        let mut snapshots = two_tasks();
+        pass(&mut snapshots, 0, 1, "a1");
+        trigger_after(&mut snapshots, 2, 0);
+        pass(&mut snapshots, 0, 2, "a2");
+        pass(&mut snapshots, 1, 2, "b2");
+        check(&mut snapshots, Some((2, &["a1", "a2", "b2"])));
+        check(&mut snapshots, None);
+    }
+
+    #[test]
+    fn each_delta_is_handed_in_once_also_that_of_a_skipped_checkpoint() {
+        let snapshot = |name: &str| {
+            let table = |kind| rainstorm_engine::state::StateTable {
+                name: name.into(),
+                version: 1,
+                kind,
+                rows: arrow::array::RecordBatch::new_empty(Arc::new(
+                    arrow::datatypes::Schema::empty(),
+                )),
+                key_groups: None,
+            };
+            let tables = vec![table(StateKind::Delta { subtask: 0 }), table(StateKind::Full)];
+            TaskSnapshot { operators: BTreeMap::from([(SINK, tables)]), ..TaskSnapshot::default() }
+        };
+        let mut snapshots = two_tasks();
+        snapshots.snapshot(task(0), Epoch(1), snapshot("skipped"), Vec::new());
+        snapshots.finished(task(0), snapshot("last"), Vec::new());
+        for (epoch, expected) in [(2, &["skipped", "last", "last"][..]), (3, &["last"])] {
+            trigger(&mut snapshots, epoch);
+            pass(&mut snapshots, 1, epoch, "b");
+            let tables = snapshots.next_complete().unwrap().1.tables;
+            assert_eq!(tables.iter().map(|(_, table)| &table.name).collect::<Vec<_>>(), expected);
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Puts what the tasks of an attempt keep at a checkpoint where it outlives the worker.
+
+use std::sync::Arc;
+
+use rainstorm_engine::connector::SplitState;
+use rainstorm_engine::state::{StateKind, StateTables};
+use rainstorm_engine::{Epoch, ErrorKind, OperatorId, Result};
+use rainstorm_proto::master::{Committable, SinkCommittables, SnapshotReport, SourceSplits};
+use rainstorm_proto::worker as wire;
+use rainstorm_proto::worker::StateReference;
+
+use crate::attempt::Attempt;
+use crate::delta_chain::DeltaChain;
+use crate::reporter::failed_report;
+use crate::snapshots::Gathered;
+use crate::state_files::{PART_BYTES, PartWriter, bytes_of, parts};
+use crate::{Shared, progress};
+
+/// Stores what all tasks here keep at a checkpoint, and returns the report of it.
+///
+/// # Errors
+/// Where the next checkpoint would fail as well.
+pub(crate) async fn report(
+    attempt: &Attempt,
+    shared: &Shared,
+    chain: &mut DeltaChain,
+    epoch: Epoch,
+    gathered: Gathered,
+) -> Result<SnapshotReport> {
+    let Gathered { tables, is_full, splits, committables, holds, held_bytes, counts, alignment } =
+        gathered;
+    // One part at a time is there twice more: block by block with narrow numbers, and as a file.
+    let encoded_bytes = 2 * bytes_of(&tables).min(PART_BYTES);
+    let _encoded = holds.first().map(|hold| hold.beside(encoded_bytes)).transpose()?;
+    let prefix = prefix_of(attempt, &shared.config.id, epoch);
+    let mut writer = PartWriter::new(Arc::clone(&shared.config.state), prefix);
+    let (state, reserved, failure) = match write(chain, tables, is_full, &mut writer).await {
+        Ok(state) => (state, chain.compact(held_bytes, &writer), None),
+        // Tasks can do without a checkpoint, and what sinks made ready belongs to the next one.
+        Err(error) if error.kind() == ErrorKind::Retry => {
+            (Vec::new(), None, Some(failed_report(None, &error)))
+        }
+        Err(error) => return Err(error),
+    };
+    Ok(SnapshotReport {
+        epoch: epoch.0,
+        state,
+        reserved,
+        written_bytes: writer.written_bytes,
+        failure,
+        sources: splits.into_iter().map(|(id, splits)| source_splits(id, splits)).collect(),
+        sinks: committables
+            .into_iter()
+            .map(|(id, made)| SinkCommittables {
+                operator_id: id.0,
+                committables: made
+                    .into_iter()
+                    .map(|(epoch, made)| Committable { epoch: epoch.0, text: made.0 })
+                    .collect(),
+            })
+            .collect(),
+        progress: Some(progress::to_wire(counts)),
+        alignment_ms: alignment.as_millis() as u64,
+    })
+}
+
+/// Writes the state of all tasks. Full tables have files of their own, which go with their checkpoint.
+async fn write(
+    chain: &mut DeltaChain,
+    tables: StateTables,
+    is_full: bool,
+    writer: &mut PartWriter,
+) -> Result<Vec<StateReference>> {
+    let (full, deltas) = tables.into_iter().partition(|(_, table)| table.kind == StateKind::Full);
+    let mut state = chain.append(deltas, writer).await?;
+    if is_full {
+        state = chain.rewrite(writer).await?;
+    }
+    for part in parts(full) {
+        state.push(writer.write(part, true).await?);
+    }
+    Ok(state)
+}
+
+/// Returns what the paths of a checkpoint's files begin with, and no others.
+fn prefix_of(attempt: &Attempt, worker: &str, epoch: Epoch) -> String {
+    let id = attempt.id();
+    let name = format!("{}-{}-{epoch}-{worker}+", id.generation, id.attempt);
+    attempt.state_directory().clone().join(name).to_string()
+}
+
+fn source_splits(id: OperatorId, splits: Vec<SplitState>) -> SourceSplits {
+    let split = |state: SplitState| wire::SplitState {
+        id: state.split.id,
+        position: state.split.position,
+        watermark_ms: state.watermark,
+        finished: state.finished,
+    };
+    SourceSplits { operator_id: id.0, splits: splits.into_iter().map(split).collect() }
+}
