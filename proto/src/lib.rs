@@ -1,16 +1,18 @@
-//! Rainstorm's messages on the wire: generated code, no logic.
+//! Rainstorm's gRPC messages and services, generated from `proto/*.proto`.
 //!
-//! - [`client`]: what people's programs ask of the master
-//! - [`session`]: how clients save and restore their sessions
-//! - [`master`]: what workers tell the master
-//! - [`membership`]: what nodes tell each other of who is there
-//! - [`worker`]: what the master tells workers, and rows between workers
-//! - [`graph`]: a job graph
-//! - [`files`][]: SDFS, the distributed file system
-//! - [`chunks`]: the chunks of files, on the disks of all nodes
-//! - [`logs`]: what nodes have logged, for people
-//! - [`monitor`]: what nodes and their tasks measure
-//! - [`log`], [`masters`]: the replicated log of the masters, and what they tell each other
+//! - [`client`], [`session`]: SQL, job administration and sessions, for clients
+//! - [`master`]: reports from workers to the leading master
+//! - [`worker`]: commands from the master to workers, and the exchange of rows between workers
+//! - [`graph`]: job graphs
+//! - [`membership`]: gossip and member lists
+//! - [`files`], [`chunks`]: SDFS, the distributed file system, and the chunks of its files
+//! - [`log`], [`masters`]: the Raft log, and the messages between masters
+//! - [`logs`]: log search
+//! - [`monitor`]: system tables and task metrics
+//!
+//! [`state`] is the only handwritten module: enums for the fields that are strings on the wire.
+
+pub mod state;
 
 macro_rules! generated {
     ($($(#[$doc:meta])* $name:ident = $package:literal;)*) => {$(
@@ -35,20 +37,20 @@ generated! {
     files = "rainstorm.files.v1";
     /// Job graphs.
     graph = "rainstorm.graph.v1";
-    /// The replicated log of the masters.
+    /// The masters' Raft log.
     log = "rainstorm.log.v1";
-    /// What nodes have logged.
+    /// Log search.
     logs = "rainstorm.logs.v1";
-    /// The master, for workers.
+    /// Reports from workers to the master.
     master = "rainstorm.master.v1";
-    /// The masters, for each other.
+    /// Messages between masters, and their administration.
     masters = "rainstorm.masters.v1";
-    /// Who is in the cluster.
+    /// Cluster membership.
     membership = "rainstorm.membership.v1";
-    /// Measures of tasks and nodes.
+    /// System tables and task metrics.
     monitor = "rainstorm.monitor.v1";
     /// Sessions, for clients.
     session = "rainstorm.session.v1";
-    /// Workers, for the master and for each other.
+    /// Commands to workers, and the exchange between them.
     worker = "rainstorm.worker.v1";
 }
