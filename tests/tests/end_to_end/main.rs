@@ -11,6 +11,7 @@ mod examples;
 mod four_way;
 mod killed;
 mod late_failures;
+mod manual;
 mod memory;
 mod nexmark;
 mod oracle;
@@ -34,6 +35,7 @@ fn main() -> ExitCode {
     let mut trials: Vec<Trial> = Vec::new();
     trials.extend(command_line::trials());
     trials.extend(examples::trials());
+    trials.extend(manual::trials());
     trials.extend(scripts::trials());
     trials.extend(late_failures::trials());
     trials.extend(nexmark::trials());
