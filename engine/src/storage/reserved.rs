@@ -18,7 +18,11 @@ pub fn is_system_path(path: &Path) -> bool {
         (Some("_logs" | "_uploads"), _, _)
             | (Some("catalog"), Some("default"), _)
             | (Some("members"), Some("admin-states"), _)
-            | (Some("jobs"), Some(_), Some("known" | "run" | "steps" | "stopped" | "submitted"))
+            | (
+                Some("jobs"),
+                Some(_),
+                Some("_record" | "known" | "run" | "steps" | "stopped" | "submitted")
+            )
     )
 }
 
@@ -31,6 +35,7 @@ mod tests {
         let is_system = |path: &str| is_system_path(&Path::from(path));
         for path in [
             "catalog/default",
+            "jobs/a/_record",
             "jobs/a/run",
             "jobs/a/stopped",
             "jobs/a/steps",
