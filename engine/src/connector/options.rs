@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::str::FromStr;
+use std::time::Duration;
+
+use rainstorm_base::units::parse_duration;
 
 use crate::Error;
 
@@ -107,6 +110,12 @@ pub(super) fn option<T: FromStr>(
 ) -> OptionResult<Option<T>> {
     let Some(text) = options.get(key) else { return Ok(None) };
     text.trim().parse().map(Some).map_err(|_| OptionError::invalid_value(key, text, expected))
+}
+
+/// Parses a duration such as `30 s`. Connectors count in milliseconds, so a duration with a
+/// fraction of a millisecond is invalid.
+pub(super) fn parse_millis(text: &str) -> Option<Duration> {
+    parse_duration(text).filter(|duration| duration.subsec_nanos().is_multiple_of(1_000_000))
 }
 
 /// Rejects the first option that is not among `known`.

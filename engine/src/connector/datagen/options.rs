@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::connector::options::{OptionError, OptionResult, option};
+use crate::connector::options::{OptionError, OptionResult, option, parse_millis};
 
 /// The options of a table, and the keys that have been read.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl<'a> Options<'a> {
     /// Returns an option as a length of time, written as Flink writes it: `10 s`, `1 d`.
     pub(super) fn duration(&self, key: &str) -> OptionResult<Option<Duration>> {
         let Some(text) = self.text(key) else { return Ok(None) };
-        parse_duration(text).map(Some).ok_or_else(|| {
+        parse_millis(text).map(Some).ok_or_else(|| {
             OptionError::invalid_value(key, text, "a duration such as '10 s' or '1 d'")
         })
     }
@@ -56,19 +56,4 @@ impl<'a> Options<'a> {
             Some(unknown) => Err(OptionError::unknown_key("datagen", unknown, " for this table")),
         }
     }
-}
-
-fn parse_duration(text: &str) -> Option<Duration> {
-    let text = text.trim();
-    let unit_at = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(unit_at);
-    let unit_ms = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1,
-        "s" | "sec" | "secs" | "second" | "seconds" => 1000,
-        "m" | "min" | "mins" | "minute" | "minutes" => 60_000,
-        "h" | "hour" | "hours" => 3_600_000,
-        "d" | "day" | "days" => 86_400_000,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit_ms).map(Duration::from_millis)
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_base::units::parse_size;
+
 use super::commit::overwrite;
 use super::partition::commit::PartitionCommit;
 use super::sink::rolling;
@@ -282,18 +284,7 @@ fn file_bytes(options: &BTreeMap<String, String>) -> OptionResult<u64> {
     const KEY: &str = "sink.rolling-policy.file-size";
     let Some(text) = options.get(KEY) else { return Ok(FILE_BYTES) };
     let text = text.trim();
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let unit_bytes = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "b" | "bytes" => Some(1),
-        "k" | "kb" | "kibibytes" => Some(1 << 10),
-        "m" | "mb" | "mebibytes" => Some(1 << 20),
-        "g" | "gb" | "gibibytes" => Some(1 << 30),
-        _ => None,
-    };
-    let bytes =
-        number.parse::<u64>().ok().zip(unit_bytes).and_then(|(n, unit)| n.checked_mul(unit));
-    bytes
+    parse_size(text)
         .filter(|bytes| *bytes > 0)
         .ok_or_else(|| OptionError::invalid_value(KEY, text, "a size such as 128MB"))
 }

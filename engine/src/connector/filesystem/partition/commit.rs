@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use super::time::{self, Pattern};
 use crate::Result;
 use crate::connector::filesystem::sink::name_limits::is_portable;
-use crate::connector::filesystem::sink::rolling::parse_duration;
-use crate::connector::options::{OptionError, OptionResult};
+use crate::connector::options::{OptionError, OptionResult, parse_millis};
 use crate::time::TimestampMs;
 
 const TRIGGER: &str = "sink.partition-commit.trigger";
@@ -167,7 +166,7 @@ fn trigger(options: &BTreeMap<String, String>) -> OptionResult<Trigger> {
     let get = |key: &str| options.get(key).map(String::as_str);
     let delay_ms = match get(DELAY) {
         None => 0,
-        Some(text) => parse_duration(text)
+        Some(text) => parse_millis(text)
             .and_then(|delay| i64::try_from(delay.as_millis()).ok())
             .ok_or_else(|| OptionError::invalid_value(DELAY, text, "a duration such as '1 h'"))?,
     };

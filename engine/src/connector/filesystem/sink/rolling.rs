@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::connector::options::{OptionError, OptionResult};
+use crate::connector::options::{OptionError, OptionResult, parse_millis};
 
 const ROLLOVER: &str = "sink.rolling-policy.rollover-interval";
 const CHECK: &str = "sink.rolling-policy.check-interval";
@@ -21,25 +21,10 @@ pub(crate) fn duration(
     key: &str,
 ) -> OptionResult<Option<Duration>> {
     let Some(text) = options.get(key) else { return Ok(None) };
-    let duration = parse_duration(text).filter(|duration| !duration.is_zero());
+    let duration = parse_millis(text).filter(|duration| !duration.is_zero());
     duration
         .map(Some)
         .ok_or_else(|| OptionError::invalid_value(key, text, "a duration such as '30 min'"))
-}
-
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    let text = text.trim();
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let unit_ms = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1,
-        "s" | "sec" | "secs" | "second" | "seconds" => 1000,
-        "m" | "min" | "mins" | "minute" | "minutes" => 60 * 1000,
-        "h" | "hour" | "hours" => 60 * 60 * 1000,
-        "d" | "day" | "days" => 24 * 60 * 60 * 1000,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit_ms).map(Duration::from_millis)
 }
 
 #[cfg(test)]
@@ -56,6 +41,7 @@ mod tests {
         assert_eq!(interval("30 min").unwrap(), Some(Duration::from_mins(30)));
         assert_eq!(interval("250").unwrap(), Some(Duration::from_millis(250)));
         assert_eq!(interval("1d").unwrap(), Some(Duration::from_hours(24)));
+        assert!(interval("500 us").is_err());
         assert!(interval("0 s").is_err() && interval("soon").is_err());
         assert!(rollover(&options(&[(CHECK, "often")])).is_err());
         assert_eq!(rollover(&options(&[(CHECK, "1 min")])).unwrap(), None);
