@@ -1,14 +1,14 @@
-//! Event time, processing time, and time for waiting.
+//! Watermarks, time units, and the clock types of `rainstorm-base`.
 
 use arrow::datatypes::{DataType, TimeUnit};
 pub use rainstorm_base::time::{
     Clock, ClockRef, Instant, QuietClock, SimulatedClock, SystemClock, TimestampMs,
 };
 
-/// The length of a day.
+/// The length of a day in milliseconds.
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
-/// Returns how many nanoseconds the unit has that a type of times or durations counts; 1 for other types.
+/// Returns the nanoseconds per unit of a timestamp, time or duration type; 1 for other types.
 #[must_use]
 pub fn nanos_of_unit(data_type: &DataType) -> i64 {
     match data_type {
@@ -25,14 +25,14 @@ pub fn nanos_of_unit(data_type: &DataType) -> i64 {
     }
 }
 
-/// The promise that no row with an event time at or below it is still to come.
+/// The progress of event time: any later row with a time at or below it is late.
 ///
 /// [`Watermark::MAX`] is delivered at the end of bounded input and lets every window fire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Watermark(pub TimestampMs);
 
 impl Watermark {
-    /// Nothing is known yet.
+    /// The initial watermark, before any progress.
     pub const MIN: Self = Self(i64::MIN);
     /// The input has ended.
     pub const MAX: Self = Self(i64::MAX);
