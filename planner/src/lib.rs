@@ -75,4 +75,4 @@ pub use planner::Planner;
 ///
 /// Plans are traversed recursively, and [`Planner::plan`] rejects only those that would need a
 /// larger stack. Only the part of a stack that is used takes memory.
-pub const STACK_BYTES: usize = 256 << 20;
+pub const STACK_BYTES: usize = rainstorm_base::threads::PLAN_STACK_BYTES;

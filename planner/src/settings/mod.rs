@@ -9,6 +9,8 @@ mod keys;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rainstorm_base::units;
+pub use rainstorm_base::units::parse_size as parse_memory;
 use rainstorm_engine::graph::{JobSettings, RestartStrategy};
 use rainstorm_engine::memory::NO_JOB_LIMIT;
 use sqlparser::tokenizer::Span;
@@ -314,44 +316,10 @@ fn is_utc(zone: &str) -> bool {
     UTC.contains(&zone) || bare == Some("") || (is_none && (has_sign || bare.is_some()))
 }
 
-/// Parses a duration as Flink writes it: a whole number and a unit, milliseconds without one.
+/// Parses a duration with [`units::parse_duration`], and rejects more than `u64::MAX` nanoseconds.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let (number, unit) = number_and_unit(text)?;
-    let nanos_per_unit: u64 = match unit.as_str() {
-        "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => 1,
-        "µs" | "us" | "micro" | "micros" | "microsecond" | "microseconds" => 1_000,
-        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1_000_000,
-        "s" | "sec" | "secs" | "second" | "seconds" => 1_000_000_000,
-        "m" | "min" | "mins" | "minute" | "minutes" => 60_000_000_000,
-        "h" | "hour" | "hours" => 3_600_000_000_000,
-        "d" | "day" | "days" => 86_400_000_000_000,
-        _ => return None,
-    };
-    number.checked_mul(nanos_per_unit).map(Duration::from_nanos)
-}
-
-/// Parses a memory size as Flink writes it, in bytes: a whole number and a unit of powers of
-/// 1024, bytes without one.
-#[must_use]
-pub fn parse_memory(text: &str) -> Option<u64> {
-    let (number, unit) = number_and_unit(text)?;
-    let shift = match unit.as_str() {
-        "" | "b" | "bytes" => 0,
-        "k" | "kb" | "kib" | "kibibytes" => 10,
-        "m" | "mb" | "mib" | "mebibytes" => 20,
-        "g" | "gb" | "gib" | "gibibytes" => 30,
-        "t" | "tb" | "tib" | "tebibytes" => 40,
-        _ => return None,
-    };
-    number.checked_mul(1 << shift)
-}
-
-fn number_and_unit(text: &str) -> Option<(u64, String)> {
-    let text = text.trim();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let number = text[..digits].parse().ok()?;
-    Some((number, text[digits..].trim().to_lowercase()))
+    units::parse_duration(text).filter(|duration| *duration <= Duration::from_nanos(u64::MAX))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ fn durations_are_read_as_flink_writes_them() {
     {
         assert_eq!(parse_duration(text), Some(Duration::from_millis(millis)), "{text}");
     }
-    for text in ["", "s", "-1 s", "1.5 s", "10 parsecs"] {
+    for text in ["", "s", "-1 s", "1.5 s", "10 parsecs", "999999 d"] {
         assert_eq!(parse_duration(text), None, "{text}");
     }
 }
