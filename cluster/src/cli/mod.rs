@@ -109,6 +109,8 @@ fn run(arguments: Arguments, context: &Context) -> Result<()> {
     match command.unwrap_or(Command::Sql(sql)) {
         Command::Config { format } => settings.show(&Arguments::command(), format),
         Command::Key => command::key(),
+        Command::Completions { shell } => command::completions(shell),
+        Command::Man { output } => command::man(output.as_deref()),
         Command::Sql(sql) => command::sql(sql, context),
         Command::Run(run) => runtime.block_on(command::run(run, context)),
         Command::Submit(submit) => runtime.block_on(command::submit(submit, context)),

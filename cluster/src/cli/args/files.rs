@@ -16,8 +16,9 @@ Examples:
   rainstorm fs tail -f /notes.txt
   rainstorm fs get -r '/output/2001-*' results
   rainstorm fs mv /output/old /archive/
-Paths are those of sdfs:// URLs. While a process holds the data directory it is asked; without
-one the files are read where they lie.";
+
+Paths are the same as in sdfs:// URLs. Without --master, the command connects to the process that
+holds the data directory, or opens the directory itself if no process does.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = FS_EXAMPLES)]
@@ -28,13 +29,13 @@ pub(crate) struct Fs {
     pub(crate) target: FsTarget,
 }
 
-/// Whose files; accepted behind the command too.
+/// Selects the cluster. The flags are global, so they may also follow the subcommand.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct FsTarget {
-    /// Use the cluster of this master
+    /// Connect to the cluster at this address
     #[arg(long, global = true, value_name = "HOST:PORT")]
     pub(crate) master: Option<String>,
-    /// The data directory
+    /// Data directory
     #[arg(long, global = true, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
 }
@@ -47,74 +48,73 @@ impl From<&FsTarget> for Target {
 
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum FsCommand {
-    /// List a directory
+    /// List files and directories
     Ls {
-        /// Directories, files or patterns such as /in/*.csv; default: the root
+        /// Directories, files or patterns such as /in/*.csv (default: the root)
         #[arg(value_name = "PATH")]
         paths: Vec<String>,
-        /// Descend into directories
+        /// List subdirectories recursively
         #[arg(short, long)]
         recursive: bool,
-        /// Show sizes and times, as it does anyway
+        /// Accepted for compatibility with ls; sizes and times are always shown
         #[arg(short, long)]
         long: bool,
     },
-    /// Show all that is below a directory as a tree
+    /// Show a directory as a tree
     Tree {
-        /// The directory
+        /// Directory to show
         #[arg(value_name = "PATH", default_value = "/")]
         path: String,
     },
-    /// Copy local files into the cluster; repeated within 10 min, one that broke off sends only the rest
+    /// Upload local files; an interrupted upload resumes if repeated within 10 minutes
     Put {
-        /// Local files; - is standard input
+        /// Local files, or - for standard input
         #[arg(value_name = "LOCAL", required = true)]
         locals: Vec<PathBuf>,
-        /// The path in the cluster; names are added to a directory's, and to one that ends with /
+        /// Destination file, or a directory if it is one or ends with /
         path: String,
-        /// Copy directories with all that is in them
+        /// Copy directories recursively
         #[arg(short, long)]
         recursive: bool,
-        /// Fail where the file exists
+        /// Fail if the destination file exists
         #[arg(long)]
         create: bool,
         /// Allow writing to the cluster's system data
         #[arg(long)]
         force: bool,
     },
-    /// Add a local file at the end of one in the cluster; lines of several writers are not mixed
+    /// Append a local file to a file in the cluster; lines of concurrent writers stay intact
     Append {
-        /// The local file; - is standard input, of which lines are added as they come
+        /// Local file, or - to append lines from standard input as they arrive
         local: PathBuf,
-        /// The file in the cluster, which is made where there is none
+        /// File to append to; created if it does not exist
         path: String,
         /// Allow writing to the cluster's system data
         #[arg(long)]
         force: bool,
     },
-    /// Write the last lines of a file to standard output
+    /// Print the last lines of a file
     Tail {
-        /// A file
+        /// File to read
         path: String,
-        /// How many lines
+        /// Number of lines to print
         #[arg(short = 'n', long, value_name = "N", default_value = "10")]
         lines: usize,
-        /// Go on with what is appended, and with a file that takes its place
+        /// Keep printing appended data, even if the file is replaced
         #[arg(short, long)]
         follow: bool,
     },
-    /// Copy files out of the cluster; repeated, one that broke off fetches only the rest
+    /// Download files; an interrupted download resumes if repeated
     Get {
-        /// Files in the cluster or patterns such as '/out/*.csv', and last, where there are
-        /// several, the local file or directory; without one they are copied here; - is standard
-        /// output
+        /// Files or patterns such as '/out/*.csv', then the local destination, or - for standard
+        /// output; a single path is downloaded to the current directory
         #[arg(value_name = "PATH", required = true)]
         paths: Vec<String>,
-        /// Copy directories with all that is in them
+        /// Copy directories recursively
         #[arg(short, long)]
         recursive: bool,
     },
-    /// Write files to standard output
+    /// Print files
     Cat {
         /// Files or patterns
         #[arg(value_name = "PATH", required = true)]
@@ -125,9 +125,9 @@ pub(crate) enum FsCommand {
         /// Files or patterns
         #[arg(value_name = "PATH", required = true)]
         paths: Vec<String>,
-        /// The path that they get; names are added to a directory's, and to one that ends with /
+        /// Destination file, or a directory if it is one or ends with /
         to: String,
-        /// Copy directories with all that is in them
+        /// Copy directories recursively
         #[arg(short, long)]
         recursive: bool,
         /// Allow writing to the cluster's system data
@@ -139,27 +139,27 @@ pub(crate) enum FsCommand {
         /// Files, directories or patterns
         #[arg(value_name = "PATH", required = true)]
         paths: Vec<String>,
-        /// The path that they get; names are added to a directory's, and to one that ends with /
+        /// Destination file, or a directory if it is one or ends with /
         to: String,
         /// Allow changing the cluster's system data, and let a directory replace existing files
         #[arg(long)]
         force: bool,
     },
-    /// Show how many bytes and files are in a directory and in those directly in it
+    /// Show the size and file count of a directory and of each subdirectory
     Du {
-        /// The directory
+        /// Directory to measure
         #[arg(value_name = "PATH", default_value = "/")]
         path: String,
     },
-    /// Show how full the disk of each node is
+    /// Show the disk usage of each node
     Df {
-        /// How the list is shown
+        /// Output format
         #[arg(long, value_enum, default_value = "table")]
         format: Format,
     },
-    /// Show how often each node has found chunks in its memory
+    /// Show the chunk cache statistics of each node
     Cache {
-        /// How the list is shown
+        /// Output format
         #[arg(long, value_enum, default_value = "table")]
         format: Format,
     },
@@ -168,26 +168,26 @@ pub(crate) enum FsCommand {
         /// Files or patterns
         #[arg(value_name = "PATH", required = true)]
         paths: Vec<String>,
-        /// Remove directories with all that is in them
+        /// Remove directories recursively
         #[arg(short, long)]
         recursive: bool,
         /// Allow removing the cluster's system data, such as /jobs, /catalog and /_logs
         #[arg(long)]
         force: bool,
     },
-    /// Read all chunks of files on all nodes, and tell what is missing
+    /// Verify every replica of every chunk, and report missing data
     Fsck {
-        /// A directory
+        /// Directory to check
         #[arg(value_name = "PATH", default_value = "/")]
         path: String,
     },
-    /// Show on which nodes the bytes of a file are
+    /// Show which nodes store the chunks of a file
     Locate {
-        /// A file
+        /// File to locate
         #[arg(value_name = "PATH")]
         path: String,
     },
-    /// Show what is known of files
+    /// Show file metadata
     Stat {
         /// Files or patterns
         #[arg(value_name = "PATH", required = true)]

@@ -7,29 +7,29 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use rainstorm_logs::{Level, LineFormat, LogFiles};
 use rainstorm_node::LogConfig;
-use rainstorm_planner::settings::parse_memory;
 
-use super::{Target, duration};
+use super::{Target, duration, size};
 
 const EXAMPLES: &str = "\
 Examples:
-  rainstorm logs -n 100                        the last lines of all nodes
-  rainstorm logs -f --job flights              go on, and show what is logged from now on
-  rainstorm logs --level warn --since 10m      what was not as it should be
+  rainstorm logs -n 100                    show the last 100 lines from all nodes
+  rainstorm logs -f --job flights          follow the log of a job
+  rainstorm logs --level warn --since 10m  show recent warnings and errors
   rainstorm logs --grep 'checkpoint.*failed' -C 3
   rainstorm logs --node worker-1 --since '2001-02-03 04:05' --until '2001-02-03 05:00'
   rainstorm logs import /var/log/auth.log --format syslog
-Each node searches its own log, and times are in UTC. What nodes had logged
-that are gone is in the cluster's files, but for the last second. Where lines
-may be missing, standard error says of which nodes, and the exit status is 2.";
 
-/// How lines are written.
+Times are in UTC. Each node searches its own log. The log of a node that has
+stopped is read from its archive in SDFS, which may lack the last second. If
+lines may be missing, a warning names the nodes and the exit status is 2.";
+
+/// The output format of `rainstorm logs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// Time, level, node, message and fields.
+    /// Time, level, node, message and fields
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line
     Json,
 }
 
@@ -39,55 +39,55 @@ pub(crate) enum LogFormat {
 pub(crate) struct Logs {
     #[command(subcommand)]
     pub(crate) command: Option<LogsCommand>,
-    /// Go on with what is logged from now on, after the last 10 lines
+    /// Show the last 10 lines, then new lines as they are logged
     #[arg(short, long)]
     pub(crate) follow: bool,
-    /// Only lines in which this regular expression is found: in the message with the fields behind it, as shown
+    /// Show only lines whose message and fields, as printed, match this regular expression
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
     pub(crate) grep: Option<String>,
-    /// Find capital and small letters alike
+    /// Ignore case in --grep
     #[arg(short, long, requires = "grep")]
     pub(crate) ignore_case: bool,
-    /// Only lines in which it is not found
+    /// Show only lines that do not match --grep
     #[arg(short = 'v', long, requires = "grep")]
     pub(crate) invert_match: bool,
-    /// Only say how many lines there are
+    /// Print only the number of matching lines
     #[arg(short, long, conflicts_with_all = ["follow", "lines"])]
     pub(crate) count: bool,
-    /// Lines of the same node to show after each that is found
+    /// Show N lines from the same node after each match
     #[arg(short = 'A', long, value_name = "N", requires = "grep")]
     pub(crate) after_context: Option<u32>,
-    /// Lines to show before it
+    /// Show N lines from the same node before each match
     #[arg(short = 'B', long, value_name = "N", requires = "grep")]
     pub(crate) before_context: Option<u32>,
-    /// Lines to show on both sides
+    /// Show N lines from the same node before and after each match
     #[arg(short = 'C', long, value_name = "N", requires = "grep")]
     pub(crate) context: Option<u32>,
-    /// Only the last lines that are found
+    /// Show only the last N matching lines
     #[arg(short = 'n', long, value_name = "N")]
     pub(crate) lines: Option<u64>,
-    /// Only what these nodes have logged
+    /// Show only lines from these nodes
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) node: Vec<String>,
-    /// Only lines that are as grave as this or graver
+    /// Show only lines of this severity or higher
     #[arg(long, ignore_case = true, value_parser = level())]
     pub(crate) level: Option<Level>,
-    /// Only what is about this job
+    /// Show only lines about this job
     #[arg(long, value_name = "JOB")]
     pub(crate) job: Option<String>,
-    /// Only what tasks with this operator have logged, as EXPLAIN names it
+    /// Show only lines from tasks that run this operator, named as in EXPLAIN
     #[arg(long, value_name = "OPERATOR")]
     pub(crate) operator: Option<String>,
-    /// From this time on: '2001-02-03 04:05', '04:05' of today, or 10m ago
+    /// Start of the time range: '2001-02-03 04:05', '04:05' (today) or 10m (ago)
     #[arg(long, value_name = "TIME")]
     pub(crate) since: Option<String>,
-    /// Before this time
+    /// End of the time range, exclusive; same forms as --since
     #[arg(long, value_name = "TIME")]
     pub(crate) until: Option<String>,
-    /// Only show these: ts, node, level, target, message, or any field
+    /// Print only these fields: ts, node, level, target, message or any other field name
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(crate) fields: Vec<String>,
-    /// How lines are written
+    /// Output format
     #[arg(long, value_enum, default_value = "text")]
     pub(crate) format: LogFormat,
     #[command(flatten)]
@@ -96,37 +96,41 @@ pub(crate) struct Logs {
 
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum LogsCommand {
-    /// Add the lines of existing files to a node's log
+    /// Import existing log files into a node's log
     Import(Import),
 }
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Import {
+    /// Log files to import
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// text, json, logfmt, syslog, or a regular expression with named groups such as ts, level and message
+    /// Format of the files: text, json, logfmt, syslog, or a regular expression with named groups
+    /// such as ts, level and message
     #[arg(long, default_value = "text")]
     pub(crate) format: LineFormat,
-    /// Whose log gets them; default: that of the node which is asked
+    /// Node whose log receives the lines (default: the node at --master, or else the leader)
     #[arg(long, value_name = "NODE")]
     pub(crate) node: Option<String>,
     #[command(flatten)]
     pub(crate) target: Target,
 }
 
-/// What masters and workers are told about their logs.
+/// The logging flags of masters and workers.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodeLogs {
-    /// Log what other services write into these files, too: '/var/log/*.log', 'json:/srv/*/out'
+    /// Also collect these log files of other services, such as '/var/log/*.log' or
+    /// 'json:/srv/*/out'
     #[arg(long = "log-files", value_name = "[FORMAT:]FILE", value_delimiter = ',')]
     files: Vec<String>,
-    /// Their format where they name none: text, json, logfmt, syslog, or a regular expression with named groups
+    /// Format of --log-files that have no FORMAT prefix: text, json, logfmt, syslog, or a regular
+    /// expression with named groups
     #[arg(long = "log-format", default_value = "text")]
     format: LineFormat,
-    /// How long lines are kept
+    /// How long to keep log lines
     #[arg(long = "log-retention", value_name = "DURATION", default_value = "7 d", value_parser = duration)]
     retention: Duration,
-    /// How much of them is kept, compressed, on this node and again in the cluster's files
+    /// Maximum compressed size of the log, on this node and again in its archive in SDFS
     #[arg(long = "log-size", default_value = "1 gb", value_parser = size)]
     size: u64,
 }
@@ -141,10 +145,6 @@ impl NodeLogs {
         });
         LogConfig { files: files.collect(), kept_time: self.retention, kept_bytes: self.size }
     }
-}
-
-fn size(text: &str) -> Result<u64, String> {
-    parse_memory(text).ok_or_else(|| "expected a size such as '500 mb'".to_owned())
 }
 
 /// Parses a log level, in any case.

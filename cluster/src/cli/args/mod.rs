@@ -1,4 +1,4 @@
-//! The program's arguments, and the help that teaches them.
+//! Command-line arguments. The doc comments of commands and flags are their `--help` text.
 
 mod files;
 mod logs;
@@ -11,7 +11,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use rainstorm_planner::settings::parse_duration;
+use clap_complete::Shell;
+use rainstorm_base::units::{parse_duration, parse_size};
 use rainstorm_proto::client::Restore;
 
 pub(crate) use self::files::{Fs, FsCommand, FsTarget};
@@ -27,53 +28,59 @@ use super::settings::Settings;
 
 const EXAMPLES: &str = "\
 Examples:
-  rainstorm                       a prompt for SQL, with a cluster of its own
-  rainstorm run flights.sql       run a script and show its results
+  rainstorm                       open a SQL prompt on an embedded cluster
+  rainstorm run flights.sql       run a script and print its results
   rainstorm sql -c 'SHOW TABLES'  run one statement
-  rainstorm local --workers 2     a cluster of real processes on this machine
+  rainstorm local --workers 2     start a multi-process cluster on this machine
   rainstorm submit flights.sql --master HOST:PORT
-  rainstorm fs ls                 look into the files of the cluster
+  rainstorm fs ls                 list the files in the cluster
 
-Without --master `run` and `sql` start a cluster in their own process and keep its data in
-./rainstorm-data. Flags such as --master and --data can be set for good: by RAINSTORM_MASTER and its
-like, or in ./rainstorm.toml (--config FILE names another). `rainstorm config` shows them.";
+Without --master, `run` and `sql` start an embedded cluster and store its data in ./rainstorm-data.
+Flags such as --master and --data can also be set by environment variables (RAINSTORM_MASTER) or in
+./rainstorm.toml; --config FILE reads another file. `rainstorm config` shows the effective values.";
 
 /// Streaming SQL on one machine or many.
 #[derive(Debug, Parser)]
 #[command(name = "rainstorm", version, after_help = EXAMPLES, infer_subcommands = true)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct Arguments {
-    /// What to do; without it: `sql`
+    /// The command to run; `sql` if there is none
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
-    /// Show the key in this file to a cluster that has one
+    /// File with the cluster's secret key
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cluster_key_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) sql: Sql,
-    /// What a file says of flags that are not given.
+    /// Default flag values from the configuration file.
     #[clap(skip)]
     pub(crate) settings: Settings,
 }
 
 impl Arguments {
-    /// Reads a command line, whose first word is the program's name.
+    /// Returns all commands and flags with their environment variables and built-in defaults,
+    /// whatever the configuration file says.
+    pub(crate) fn definition() -> clap::Command {
+        Settings::default().apply(Self::command())
+    }
+
+    /// Parses a command line, whose first word is the program's name.
     ///
     /// # Errors
-    /// What is to be printed in place of running anything: a complaint, or help.
+    /// Returns a usage error, or the help or version text to print.
     pub(crate) fn read(words: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let mut words = words.into_iter().collect();
         let settings = Settings::take(&mut words)?;
         let program = settings.apply(Self::command());
-        let matches = program.try_get_matches_from(which_cluster_last(words))?;
+        let matches = program.try_get_matches_from(move_target_flags_last(words))?;
         let arguments = Self::from_arg_matches(&matches)?;
         Ok(Self { settings, ..arguments })
     }
 }
 
-/// Moves `--data DIR` and `--master HOST:PORT` from before the command to behind it, where they are
-/// looked for: they are said as often in one place as in the other.
-fn which_cluster_last(mut words: Vec<OsString>) -> Vec<OsString> {
+/// Moves `--data DIR` and `--master HOST:PORT` from before the command to the end of the line, so
+/// that both positions are accepted.
+fn move_target_flags_last(mut words: Vec<OsString>) -> Vec<OsString> {
     let mut moved = Vec::new();
     while let Some(word) = words.get(1).and_then(|word| word.to_str()) {
         let count = match word {
@@ -90,83 +97,110 @@ fn which_cluster_last(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
+const COMPLETIONS_EXAMPLES: &str = "\
+Examples:
+  rainstorm completions bash > ~/.local/share/bash-completion/completions/rainstorm
+  rainstorm completions zsh > ~/.zfunc/_rainstorm
+  rainstorm completions fish > ~/.config/fish/completions/rainstorm.fish";
+
+const MAN_EXAMPLES: &str = "\
+Examples:
+  rainstorm man | man -l -
+  rainstorm man --output ~/.local/share/man/man1";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Give statements at a prompt, with -c, or on standard input
+    /// Run SQL interactively, from -c or from standard input
     Sql(Sql),
-    /// Run a file of SQL and show its results
+    /// Run a SQL script and print its results
     Run(Run),
-    /// Start a file of SQL as a job on a cluster and print the job's id
+    /// Submit a SQL script as a background job and print the job id
     Submit(Submit),
     /// List jobs, newest first
     Jobs(Jobs),
     /// Cancel a running job and wait until it has stopped
     Cancel(Cancel),
-    /// Take a checkpoint of a running job that is kept, and print where it is
+    /// Take a savepoint of a running job and print its path
     Savepoint(Savepoint),
     /// List the nodes of a cluster
     Members(Members),
-    /// List the masters, which keep files and jobs together
+    /// List, change, back up or recover the masters
     Masters(Masters),
-    /// List the nodes that have files on their disks
+    /// List the storage nodes and their shares of the data
     Ring(Ring),
-    /// Move a node's files, tasks and vote to others, and end it
+    /// Move a node's data, tasks and vote to other nodes, then stop it
     Decommission(Decommission),
-    /// Move what runs on a node to others, and place nothing new there until it starts anew
+    /// Move all tasks off a node, and schedule none on it until it restarts
     Drain(Drain),
-    /// Do nothing about the silence of a node for a while: it is looked after
+    /// Suspend failover for a node during maintenance
     Maintenance(Maintenance),
-    /// Find out what nodes have logged, or follow it
+    /// Search or follow the logs of all nodes
     Logs(Logs),
-    /// Begin a cluster in the data directory of its first master, and print its id
+    /// Create a cluster in its first master's data directory and print the cluster id
     Init(Directory),
-    /// Start a master, which plans jobs and looks after them
+    /// Start a master, which plans and coordinates jobs
     Master(Master),
     /// Start a worker, which runs the tasks of jobs
     Worker(Worker),
-    /// Start a master and workers as processes on this machine
+    /// Start a cluster of master and worker processes on this machine
     Local(Local),
-    /// Make a key for a cluster of several machines, and print it
+    /// Generate a secret cluster key and print it
     Key,
-    /// Show the settings that flags need not give, and where each is from
+    /// Show the effective configuration and the source of each value
+    // `co` was a unique prefix of this command before `completions` was added.
+    #[command(alias = "co")]
     Config {
-        /// How they are shown
+        /// Output format
         #[arg(long, value_enum, default_value = "table")]
         format: Format,
     },
-    /// Look into the cluster's files and copy to and from them
+    /// Manage files in SDFS, the cluster's file system
     Fs(Fs),
-    /// Run the queries of the Nexmark benchmark and measure them
+    /// Run the Nexmark benchmark
     Nexmark(Nexmark),
+    /// Print a shell completion script
+    #[command(after_help = COMPLETIONS_EXAMPLES)]
+    Completions {
+        /// Shell to generate the script for
+        shell: Shell,
+    },
+    /// Print the man page
+    #[command(after_help = MAN_EXAMPLES)]
+    Man {
+        /// Write a page for each command to this directory instead
+        #[arg(long, value_name = "DIR")]
+        output: Option<PathBuf>,
+    },
 }
 
-/// Which cluster.
+/// Selects the cluster that a command connects to.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Target {
-    /// Use the cluster of this master, or of any other node; several are tried in turn
+    /// Connect to the cluster at this address (any node); a comma-separated list is tried in order
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) master: Option<String>,
-    /// Keep data in this directory
+    /// Data directory
     #[arg(long, value_name = "DIR", default_value = "./rainstorm-data")]
     pub(crate) data: PathBuf,
 }
 
 const SQL_EXAMPLES: &str = "\
 Examples:
-  rainstorm sql     the prompt; \\? lists what it knows
+  rainstorm sql     open the prompt; type \\? for help
   rainstorm sql -c 'SELECT 1 + 1 AS two'
   echo 'SHOW TABLES;' | rainstorm sql --format csv
-The statements of a -c are planned together before any of them runs, and so are those that end on
-one line of standard input. They run as soon as that line has come, until one fails.
-Tables and views that are created here stay; see them with SHOW TABLES.";
+
+All statements of one -c are planned before any of them runs. So are statements that end on the same
+line of standard input; they run as soon as that line is read. The first error ends the command.
+Tables and views are stored in the catalog and outlive the session; SHOW TABLES lists them.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SQL_EXAMPLES)]
 pub(crate) struct Sql {
-    /// Run these statements and end; several -c are run one after the other
+    /// Run these statements and exit; may be repeated
     #[arg(short = 'c', long = "command", value_name = "SQL", allow_hyphen_values = true)]
     pub(crate) texts: Vec<String>,
-    /// How rows are shown
+    /// Output format
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,
     #[command(flatten)]
@@ -177,51 +211,52 @@ pub(crate) struct Sql {
     pub(crate) target: Target,
 }
 
-/// What a script is given.
+/// The variables and settings that a script runs with.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ScriptOptions {
-    /// Replace ${NAME} in the SQL by a value
+    /// Replace ${NAME} in the SQL with VALUE
     #[arg(short = 'D', value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) variables: Vec<(String, String)>,
     /// Change a setting, as SET does
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) settings: Vec<(String, String)>,
-    /// Tasks per operator; default: one per slot of the cluster
+    /// Number of tasks per operator (default: the number of slots in the cluster)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) parallelism: Option<u32>,
-    /// Cancel a query or bounded INSERT that takes longer, such as '30 s'; never a submitted job
+    /// Cancel a query or bounded INSERT that runs longer than this, such as '30 s'; does not apply
+    /// to submitted jobs
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) statement_timeout: Option<Duration>,
 }
 
-/// Which job.
+/// A job's name and starting point.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct JobOptions {
-    /// Name under which the job's checkpoints are kept; default in a cluster of its own: the
-    /// script's
+    /// Job name, under which its checkpoints are stored (default: the script's file name)
     #[arg(long, value_name = "JOB")]
     pub(crate) name: Option<String>,
     #[command(flatten)]
     pub(crate) start: StartOptions,
 }
 
-/// Where a job starts.
+/// Selects the state that a job starts from.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct StartOptions {
-    /// Go on from a checkpoint of the job's name: from the latest, or from EPOCH
+    /// Resume the job from its latest checkpoint, or from checkpoint number EPOCH
     #[arg(long, value_name = "EPOCH", value_parser = clap::value_parser!(u64).range(1..))]
     #[expect(clippy::option_option, reason = "what clap makes of a flag whose value is optional")]
     pub(crate) restore: Option<Option<u64>>,
-    /// Start from the beginning although the job of this name did not finish
+    /// Start from the beginning, even if the previous job with this name did not finish
     #[arg(long, conflicts_with = "restore")]
     pub(crate) fresh: bool,
-    /// Start from a savepoint. What this job has written since is taken back; what another one has, stays
+    /// Start from a savepoint; rolls back what this job wrote after it, but not what another job
+    /// wrote
     #[arg(long, value_name = "PATH", conflicts_with_all = ["restore", "fresh"])]
     pub(crate) from: Option<String>,
 }
 
 impl StartOptions {
-    /// Returns what a request says of it.
+    /// Returns `--restore` in its wire form.
     pub(crate) fn restore(&self) -> Option<Restore> {
         // On the wire 0 is the latest.
         self.restore.map(|epoch| Restore { epoch: epoch.unwrap_or(0) })
@@ -233,16 +268,17 @@ Examples:
   rainstorm run flights.sql
   rainstorm run flights.sql --format csv > result.csv
   rainstorm run report.sql -D day=2001-01-01 --set parallelism.default=4
-  rainstorm run copy.sql --restore             go on where it was interrupted
-Paths in the script are relative to the script.";
+  rainstorm run copy.sql --restore    resume an interrupted script
+
+Paths in a script are relative to its directory.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = RUN_EXAMPLES)]
 pub(crate) struct Run {
-    /// The script
+    /// SQL script to run
     #[arg(value_name = "FILE.sql")]
     pub(crate) file: PathBuf,
-    /// How rows are shown
+    /// Output format
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,
     #[command(flatten)]
@@ -261,7 +297,7 @@ Examples:
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SUBMIT_EXAMPLES)]
 pub(crate) struct Submit {
-    /// The script
+    /// SQL script to submit
     #[arg(value_name = "FILE.sql")]
     pub(crate) file: PathBuf,
     #[command(flatten)]
@@ -270,7 +306,7 @@ pub(crate) struct Submit {
     pub(crate) script: ScriptOptions,
     #[command(flatten)]
     pub(crate) target: Target,
-    /// Accepted like in `run`; the job's id is printed alone
+    /// Accepted for symmetry with `run`; only the job id is printed
     #[arg(long, value_enum, default_value = "table", hide = true)]
     pub(crate) format: Format,
 }
@@ -278,20 +314,20 @@ pub(crate) struct Submit {
 const JOBS_EXAMPLES: &str = "\
 Examples:
   rainstorm jobs
-  rainstorm jobs flights          its last checkpoints and restarts too
-  rainstorm jobs --watch          rates, load and lag of all operators, live
-  rainstorm jobs flights --events what has become of it, line by line
-  rainstorm jobs remove flights   forget it and delete its checkpoints";
+  rainstorm jobs flights           show a job with its recent checkpoints and restarts
+  rainstorm jobs --watch           watch the rates, load and lag of all operators
+  rainstorm jobs flights --events  show a job's history
+  rainstorm jobs remove flights    remove a job and delete its checkpoints";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = JOBS_EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(crate) struct Jobs {
     #[command(subcommand)]
     pub(crate) command: Option<JobsCommand>,
-    /// Tell more of this job alone
+    /// Show the details of this job
     #[arg(value_name = "JOB")]
     pub(crate) job: Option<String>,
-    /// Show operators with their rates, load and lag, anew each second
+    /// Show the rates, load and lag of each operator, updated every second
     #[arg(long, conflicts_with_all = ["events", "format"])]
     pub(crate) watch: bool,
     /// Show the job's history: starts, checkpoints, failures and restarts
@@ -300,7 +336,7 @@ pub(crate) struct Jobs {
     /// Print the SQL that was submitted, even if the job has ended or is suspended
     #[arg(long, requires = "job", conflicts_with_all = ["events", "format", "watch"])]
     pub(crate) sql: bool,
-    /// How the list is shown
+    /// Output format
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,
     #[command(flatten)]
@@ -309,9 +345,9 @@ pub(crate) struct Jobs {
 
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum JobsCommand {
-    /// Forget a job that has ended, and delete its checkpoints
+    /// Remove a job that has ended, and delete its checkpoints
     Remove {
-        /// The name under which it ran
+        /// Job name
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
@@ -324,15 +360,16 @@ Examples:
   rainstorm savepoint flights
   rainstorm submit changed.sql --from /jobs/flights/steps/1/manifests/…
   rainstorm savepoint --remove /jobs/flights/steps/1/manifests/…
-It stays until it is removed, or all that is kept of the job with `rainstorm jobs remove`.";
+
+A savepoint is kept until you delete it with --remove, or its job with `rainstorm jobs remove`.";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SAVEPOINT_EXAMPLES)]
 pub(crate) struct Savepoint {
-    /// The job's id, as in `rainstorm jobs`
+    /// Job id, as shown by `rainstorm jobs`
     #[arg(value_name = "JOB", required_unless_present = "remove")]
     pub(crate) job: Option<String>,
-    /// Delete a savepoint, by the path that was printed, and take none
+    /// Delete the savepoint at this path instead of taking one
     #[arg(long, value_name = "PATH", conflicts_with = "job")]
     pub(crate) remove: Option<String>,
     #[command(flatten)]
@@ -341,16 +378,22 @@ pub(crate) struct Savepoint {
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Cancel {
-    /// The job's id, as in `rainstorm jobs`
+    /// Job id, as shown by `rainstorm jobs`
     #[arg(value_name = "JOB")]
     pub(crate) job: String,
     #[command(flatten)]
     pub(crate) target: Target,
 }
 
-/// Parses a length of time.
+/// Parses the value of a duration flag.
 fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "expected a duration such as '30 s' or '10 min'".to_owned())
+}
+
+/// Parses the value of a size flag into bytes.
+fn size(text: &str) -> Result<u64, String> {
+    parse_size(text)
+        .ok_or_else(|| format!("expected a size such as '512 mb' or '4 gb', not '{text}'"))
 }
 
 /// Parses NAME=VALUE.

@@ -16,32 +16,32 @@ Examples:
 #[derive(Debug, Clone, Args)]
 #[command(after_help = NEXMARK_EXAMPLES)]
 pub(crate) struct Nexmark {
-    /// Queries such as q0,q5, or `all` that work
+    /// Queries to run, such as q0,q5, or `all`
     #[arg(long, value_name = "LIST", default_value = "all", value_delimiter = ',')]
     pub(crate) queries: Vec<String>,
-    /// Events that are generated; of --input all are read
+    /// Number of events to generate; with --input, all events are read
     #[arg(long, value_name = "N", default_value = "1000000", conflicts_with = "input")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) events: u64,
-    /// Tasks per operator; default: one per core
+    /// Number of tasks per operator (default: the number of cores)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) parallelism: Option<u32>,
-    /// How the measurements are shown
+    /// Output format
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: NexmarkFormat,
-    /// Where events come from
+    /// Source of the events
     #[arg(long, value_enum, default_value = "generator")]
     pub(crate) source: NexmarkSource,
-    /// The directory of --source parquet
+    /// Directory to read with --source parquet
     #[arg(long, value_name = "DIR", required_if_eq("source", "parquet"))]
     pub(crate) input: Option<PathBuf>,
-    /// Write the events as Parquet files into this directory and run no query
+    /// Write the events to this directory as Parquet files instead of running queries
     #[arg(long, value_name = "DIR", conflicts_with = "input")]
     pub(crate) write: Option<PathBuf>,
     /// Change a setting, as SET does
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) settings: Vec<(String, String)>,
-    /// Run one query in this process: what the children do
+    /// Run one query in this process; used for child processes
     #[arg(long, hide = true)]
     pub(crate) in_process: bool,
 }
@@ -50,7 +50,7 @@ pub(crate) struct Nexmark {
 pub(crate) enum NexmarkFormat {
     /// Aligned columns
     Table,
-    /// One object a line
+    /// One JSON object per line
     Json,
 }
 
@@ -58,6 +58,6 @@ pub(crate) enum NexmarkFormat {
 pub(crate) enum NexmarkSource {
     /// The nexmark connector
     Generator,
-    /// Files that --write made
+    /// Parquet files created with --write
     Parquet,
 }

@@ -3,6 +3,7 @@
 mod bootstrap;
 pub(crate) mod files;
 mod fsck;
+mod generate;
 mod jobs;
 mod local;
 mod logs;
@@ -18,6 +19,7 @@ mod watch;
 
 pub(super) use bootstrap::init;
 pub(super) use files::files;
+pub(super) use generate::{completions, man};
 pub(super) use jobs::{cancel, jobs, savepoint};
 pub(super) use local::local;
 pub(super) use logs::logs;

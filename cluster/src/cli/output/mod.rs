@@ -39,16 +39,16 @@ const GATHERED_ROWS: usize = 1000;
 /// How late.
 const GATHERING_TIME: Duration = Duration::from_millis(100);
 
-/// How rows are written.
+/// The output format of query results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Aligned columns that fit the terminal.
+    /// Aligned columns that fit the terminal
     Table,
-    /// Comma-separated values with a header.
+    /// Comma-separated values with a header
     Csv,
-    /// One JSON object a line.
+    /// One JSON object per line
     Json,
-    /// Every change as it comes, as CSV with a column `op`: +I, -U, +U, -D.
+    /// Every change as it happens, as CSV with an `op` column: +I, -U, +U or -D
     Changelog,
 }
 

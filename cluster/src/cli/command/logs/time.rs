@@ -1,7 +1,7 @@
 //! Times as people say them.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
-use rainstorm_planner::settings::parse_duration;
+use rainstorm_base::units::parse_duration;
 
 /// What a time may look like, in UTC.
 const WITH_DAY: [&str; 4] =

@@ -10,9 +10,11 @@ pub(super) struct Query {
     pub(super) text: &'static str,
 }
 
+// `sql` is a symbolic link to `sql-examples/nexmark`. `cargo package` follows it, so the package
+// contains the queries.
 macro_rules! example {
     ($name:literal) => {
-        include_str!(concat!("../../../../../sql-examples/nexmark/", $name, ".sql"))
+        include_str!(concat!("sql/", $name, ".sql"))
     };
 }
 
