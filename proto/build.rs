@@ -17,9 +17,26 @@ const FILES: [&str; 12] = [
     "worker.proto",
 ];
 
+/// The messages that job records store as JSON, under their field names.
+const STORED: [&str; 6] = [
+    ".rainstorm.client.v1.Checkpoint",
+    ".rainstorm.client.v1.ExecuteRequest",
+    ".rainstorm.client.v1.Job",
+    ".rainstorm.client.v1.Restore",
+    ".rainstorm.monitor.v1.SplitWatermark",
+    ".rainstorm.monitor.v1.TableWatermark",
+];
+const SERDE: &str = "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]";
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
-    tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    let builder = tonic_prost_build::configure()
+        .bytes(".")
+        .field_attribute(".rainstorm.client.v1.Job.tasks", "#[serde(skip)]");
+    STORED
+        .iter()
+        .fold(builder, |builder, name| builder.type_attribute(name, SERDE))
+        .compile_fds(descriptors)?;
     Ok(())
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use rainstorm_base::time::ClockRef;
 use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_jobs::record::JobRecords;
 use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;
 use rainstorm_sdfs::Sdfs;
@@ -28,4 +29,11 @@ pub struct Context {
     pub records: Option<Sdfs>,
     /// The storage and clock that connectors use.
     pub connectors: ConnectorContext,
+}
+
+impl Context {
+    /// Returns the records of named scripts.
+    pub fn job_records(&self) -> JobRecords {
+        JobRecords::new(&self.files)
+    }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use rainstorm_engine::Result;
-use rainstorm_jobs::record::history as past_jobs;
 
 use crate::context::Context;
 use crate::driver::JobRunner;
@@ -32,7 +31,7 @@ impl Coordinator {
     /// # Errors
     /// If the records of earlier leaders cannot be read.
     pub async fn open(node: Context, term: u64) -> Result<Self> {
-        let jobs = Arc::new(Jobs::after(past_jobs::list(&node.files).await?, term));
+        let jobs = Arc::new(Jobs::after(node.job_records().past_jobs().await?, term));
         let workers = Workers::new(&node);
         let admin = Arc::new(Admin::open(&node, &workers, &jobs).await?);
         let runner = JobRunner::new(&node, &workers, &jobs);

@@ -10,7 +10,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_engine::ErrorKind;
 use rainstorm_engine::graph::JobGraph;
 use rainstorm_jobs::Failure;
-use rainstorm_jobs::record::run::RunRecord;
+use rainstorm_jobs::record::JobRecords;
 use rainstorm_master::context::Context;
 use rainstorm_master::nodes::workers::Workers;
 use rainstorm_master::registry::scale::{Replan, Scale, widths};
@@ -171,7 +171,7 @@ impl ScriptPlanner {
         let given = Some(&request.job_name).filter(|name| !name.is_empty());
         let Some(name) = given.or(planned.job_name.as_ref()) else { return Ok(planned) };
         job_names::check(name)?;
-        match RunRecord::read(&self.files, name).await? {
+        match JobRecords::new(&self.files).read(name).await?.last_run {
             Some(record) if !record.settings.is_empty() => {
                 self.plan_in(session, request, &record.settings, times_out).await
             }

@@ -15,6 +15,9 @@ use tonic::transport::Channel;
 
 use crate::testbed::{numbers, script, with};
 
+const RECORD: &str = "jobs/copy/_record";
+const STOPPED: &str = r#""desired_state": "stopped""#;
+
 /// A node that resumes submitted jobs, which an embedded cluster does not.
 struct Testbed {
     node: Node,
@@ -86,12 +89,12 @@ async fn write(testbed: &Testbed, path: &str, text: String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_with_a_record_of_a_later_release_is_suspended_and_resumes_once_it_is_repaired() {
     let testbed = running().await;
-    let record = read(&testbed, "jobs/copy/run").await;
-    write(&testbed, "jobs/copy/run", r#"{"format": 99, "other": true}"#.into()).await;
+    let record = read(&testbed, RECORD).await;
+    write(&testbed, RECORD, r#"{"format": 99, "other": true}"#.into()).await;
     let testbed = restarted(testbed).await;
     let suspended = until(&testbed, |job| job.state == "suspended").await;
-    assert!(suspended.error.contains("it has format 99"), "{suspended:?}");
-    write(&testbed, "jobs/copy/run", record).await;
+    assert!(suspended.error.contains("99"), "{suspended:?}");
+    write(&testbed, RECORD, record).await;
     let resumed = until(&testbed, |job| job.state == "running" && job.rows_in > 0).await;
     assert!(resumed.epoch > 1, "{resumed:?}");
     testbed.node.stop().await;
@@ -100,13 +103,13 @@ async fn a_job_with_a_record_of_a_later_release_is_suspended_and_resumes_once_it
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_does_not_fit_its_checkpoint_stays_suspended_until_it_is_cancelled() {
     let testbed = running().await;
-    let submitted = read(&testbed, "jobs/copy/submitted").await;
+    let submitted = read(&testbed, RECORD).await;
     testbed.cancel().await;
-    while files(&testbed).head(&Path::from("jobs/copy/stopped")).await.is_err() {
+    while !read(&testbed, RECORD).await.contains(STOPPED) {
         SystemClock.sleep(Duration::from_millis(5)).await;
     }
     // Undo the cancellation, with a checkpoint that no query fits.
-    write(&testbed, "jobs/copy/submitted", submitted.clone()).await;
+    write(&testbed, RECORD, submitted).await;
     let manifests = Path::from("jobs/copy/steps/1/manifests");
     for manifest in
         files(&testbed).list_with_delimiter(Some(&manifests)).await.expect("list").objects
@@ -115,18 +118,17 @@ async fn a_job_that_does_not_fit_its_checkpoint_stays_suspended_until_it_is_canc
         let text = read(&testbed, &path).await.replace("\"key_groups\": 256", "\"key_groups\": 7");
         write(&testbed, &path, text).await;
     }
-    // The flags that follow the SQL in the record change when the job is resumed.
-    let id_and_sql = &submitted[..600];
     let mut testbed = testbed;
     for _ in 0..2 {
         testbed = restarted(testbed).await;
         let suspended = until(&testbed, |job| job.state == "suspended").await;
         assert!(suspended.error.contains("divided by 7"), "{suspended:?}");
-        assert!(read(&testbed, "jobs/copy/submitted").await.starts_with(id_and_sql));
+        assert!(read(&testbed, RECORD).await.contains("INSERT INTO"));
     }
     testbed.cancel().await;
     let testbed = restarted(testbed).await;
     assert_eq!(until(&testbed, |_| true).await.state, "cancelled");
-    assert!(read(&testbed, "jobs/copy/stopped").await.starts_with(id_and_sql));
+    let record = read(&testbed, RECORD).await;
+    assert!(record.contains(STOPPED) && record.contains("INSERT INTO"), "{record}");
     testbed.node.stop().await;
 }

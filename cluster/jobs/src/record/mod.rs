@@ -1,5 +1,89 @@
-//! The durable record of a named job.
+//! The durable record of a named script: its SQL, its settings and the status of its jobs.
+//!
+//! ```text
+//! jobs/<name>/_record     the JobRecord, as JSON, changed by compare-and-swap
+//! jobs/<name>/steps/<n>/  the checkpoint store of the script's n-th job
+//! ```
+//!
+//! The checkpoint store is separate because its `head` is the commit point of every checkpoint, and
+//! the jobs of one script commit independently.
 
-pub mod history;
-pub mod run;
-pub mod submitted;
+mod migration;
+mod resume;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use rainstorm_proto::client::{ExecuteRequest, Job};
+use serde::{Deserialize, Serialize};
+
+pub use self::store::JobRecords;
+use crate::json;
+
+/// The newest format that this release reads, and the one that it writes.
+const FORMAT: u16 = 1;
+
+/// Everything that is stored about a named script, apart from its checkpoints.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct JobRecord {
+    #[serde(default = "json::first_format")]
+    format: u16,
+    /// The script last submitted under the name. `None` if it only ran with a client attached.
+    pub submission: Option<Submission>,
+    /// The settings and progress of the last run, submitted or not.
+    pub last_run: Option<LastRun>,
+    /// The last known status of each job, by job id.
+    pub jobs: BTreeMap<String, Job>,
+}
+
+impl Default for JobRecord {
+    fn default() -> Self {
+        Self { format: FORMAT, submission: None, last_run: None, jobs: BTreeMap::new() }
+    }
+}
+
+impl JobRecord {
+    /// Returns the submission if the leader has to keep it running.
+    pub fn active_submission(&self) -> Option<&Submission> {
+        self.submission.as_ref().filter(|it| it.desired_state == DesiredState::Running)
+    }
+}
+
+/// A script that runs without a client.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Submission {
+    /// Distinguishes this script from others that were submitted under the same name.
+    pub id: String,
+    /// Whether a new leader resumes the script.
+    pub desired_state: DesiredState,
+    /// The SQL, with its variables and settings.
+    pub request: ExecuteRequest,
+    /// For each step, the latest checkpoint of the run that this submission replaced. The script
+    /// must not resume from these.
+    pub abandoned_checkpoints: BTreeMap<usize, u64>,
+}
+
+/// What the leader does with a submitted script.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DesiredState {
+    /// Keep it running. A script that cannot be resumed is suspended and retried.
+    Running,
+    /// It has finished, failed or been cancelled. Its SQL is kept.
+    Stopped,
+}
+
+/// The settings of a script's last run, and how far that run got.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LastRun {
+    /// The settings at the start, without those that the script sets itself.
+    pub settings: BTreeMap<String, String>,
+    /// For each step, the final checkpoint of the last run that finished. A later checkpoint
+    /// belongs to an unfinished run.
+    pub finished: BTreeMap<usize, u64>,
+}

@@ -20,7 +20,6 @@ use rainstorm_engine::connector::ConnectorContext;
 use rainstorm_engine::graph::{SinkTarget, Stage};
 use rainstorm_engine::task::TaskId;
 use rainstorm_engine::{Attempt, ErrorKind, Generation, Result, StageId};
-use rainstorm_jobs::record::history as past_jobs;
 use rainstorm_jobs::{
     Adopted, CheckpointStore, Deployment, Effect, Failure, HeldHead, JobConfig, JobManager,
     JobState, Message, WorkerId,
@@ -415,9 +414,9 @@ impl Driver {
 
     /// Keeps what is told of the job for the next master, and tells whether it could.
     fn keep(&self, told: client::Job) -> impl Future<Output = bool> + Send + 'static {
-        let files = Arc::clone(&self.runner.node.files);
+        let records = self.runner.node.job_records();
         async move {
-            let kept = past_jobs::keep(&*files, &told).await;
+            let kept = records.save_status(&told).await;
             if let Err(error) = &kept {
                 tracing::warn!(job_id = told.id, %error, "the next master may not list the job");
             }
@@ -434,7 +433,7 @@ async fn keep_later(runner: JobRunner, job: Arc<Job>) {
             () = runner.node.clock.sleep(KEEP_INTERVAL) => {}
         }
         let is_newest = runner.jobs.find(job.id.as_str()).is_some_and(|it| Arc::ptr_eq(&it, &job));
-        if !is_newest || past_jobs::keep(&*runner.node.files, &job.describe()).await.is_ok() {
+        if !is_newest || runner.node.job_records().save_status(&job.describe()).await.is_ok() {
             return;
         }
     }

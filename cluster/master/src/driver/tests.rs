@@ -167,7 +167,7 @@ async fn a_job_ends_once_head_names_its_last_checkpoint() {
     test.saves("one", 1, 2);
     assert_eq!(test.job.ended().await, (JobState::Finished, None));
     assert!(test.committed().await.contains(&(2, true)));
-    let known = past_jobs::list(&test.files).await.unwrap();
+    let known = rainstorm_jobs::record::JobRecords::new(&test.files).past_jobs().await.unwrap();
     assert_eq!((&*known[0].id, &*known[0].state), ("copy", "finished"), "the next master lists it");
     one.asked("cancel").await;
 }

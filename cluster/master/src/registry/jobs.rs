@@ -303,7 +303,7 @@ impl Jobs {
     }
 
     /// Returns when the master has resigned.
-    pub(crate) async fn resigned(&self) {
+    pub async fn resigned(&self) {
         self.resigned.cancelled().await;
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::Stream;
 use object_store::path::Path;
 use prost::Message as _;
-use rainstorm_jobs::record::history as past_jobs;
 use rainstorm_jobs::{CheckpointStore, JobState, Message, WorkerId};
 use rainstorm_membership::{Member, Role};
 use rainstorm_proto::client::client_server::Client as ClientService;
@@ -203,7 +202,7 @@ impl ClientService for ClientFacing {
         }
         let removed = leading(&self.0)?.coordinator.jobs.remove(&name);
         let were_known = removed.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        let files = past_jobs::remove(&leading(&self.0)?.coordinator.node.files, &name).await;
+        let files = leading(&self.0)?.coordinator.node.job_records().remove(&name).await;
         let files = files.map_err(|error| Status::unavailable(error.to_string()))?;
         if files == 0 && !were_known {
             return Err(no_job(&name));

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use rainstorm_engine::{Epoch, Error, ErrorKind};
-use rainstorm_jobs::record::run::RunRecord;
-use rainstorm_jobs::record::submitted;
+use rainstorm_jobs::record::{JobRecord, LastRun};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, RestorePoint, restore};
 use rainstorm_planner::script::{JobPlan, Step};
 
@@ -51,7 +50,7 @@ impl ScriptRun {
         self.find_restore_points(&plans).await?;
         if self.claim.is_some() && self.named && !self.detached {
             // It replaces a suspended script of its name, which the next leader must not resume.
-            submitted::retire(&self.scripts.node.files, &self.name).await?;
+            self.scripts.node.job_records().stop(&self.name, None).await?;
         }
         Ok(())
     }
@@ -75,7 +74,8 @@ impl ScriptRun {
                 _ => Ok(()),
             };
         }
-        let kept = RunRecord::read(&self.scripts.node.files, &self.name).await?;
+        let records = self.scripts.node.job_records();
+        let kept = records.read(&self.name).await?.last_run;
         match self.restore {
             Some(restore) => {
                 self.check_restorable(&numbers).await?;
@@ -99,9 +99,10 @@ impl ScriptRun {
                 self.restored.insert(number, checkpoint);
             }
         }
-        let settings = self.settings.clone();
-        let record = RunRecord { settings, ..kept.unwrap_or_default() };
-        record.write(&self.scripts.node.files, &self.name).await?;
+        let remember_settings = |record: &mut JobRecord| {
+            record.last_run.get_or_insert_default().settings.clone_from(&self.settings);
+        };
+        records.update(&self.name, remember_settings).await?;
         self.first_to_end = steps.iter().find(|(_, bounded)| *bounded).map(|(number, _)| *number);
         self.durable_steps = numbers;
         Ok(())
@@ -174,7 +175,7 @@ impl ScriptRun {
     async fn check_finished(
         &self,
         numbers: &[usize],
-        record: Option<&RunRecord>,
+        record: Option<&LastRun>,
     ) -> Result<(), Stop> {
         let mut latest = None;
         let mut finished = true;
@@ -225,9 +226,9 @@ impl ScriptRun {
                 finished.insert(*number, checkpoint.epoch);
             }
         }
-        let record =
-            RunRecord { settings: self.settings.clone(), finished, ..RunRecord::default() };
-        Ok(record.write(&self.scripts.node.files, &self.name).await?)
+        let run = LastRun { settings: self.settings.clone(), finished };
+        let records = self.scripts.node.job_records();
+        Ok(records.update(&self.name, |record| record.last_run = Some(run.clone())).await?)
     }
 
     /// Returns the steps that the last run had begun, and where they go on: up to the first one that

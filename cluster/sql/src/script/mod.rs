@@ -16,7 +16,7 @@ use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use object_store::path::Path;
 use rainstorm_base::ids::unique_id;
 use rainstorm_engine::{Epoch, Error, JobId};
-use rainstorm_jobs::record::submitted::Submitted;
+use rainstorm_jobs::record::{DesiredState, Submission};
 use rainstorm_jobs::{CheckpointRef, CheckpointStore, Failure, JobState, Message, RestorePoint};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
@@ -200,8 +200,14 @@ impl ScriptRun {
         if let Some(id) = &self.submission {
             let given_up = self.given_up.iter();
             let given_up = given_up.map(|(number, checkpoint)| (*number, checkpoint.epoch));
-            let submitted = Submitted::new(id, request, given_up.collect());
-            submitted.write(&self.scripts.node.files, &self.name).await?;
+            let submission = Submission {
+                id: id.clone(),
+                desired_state: DesiredState::Running,
+                request: request.clone(),
+                abandoned_checkpoints: given_up.collect(),
+            };
+            let records = self.scripts.node.job_records();
+            records.update(&self.name, |it| it.submission = Some(submission.clone())).await?;
         }
         let bounded = steps.iter().all(|step| !matches!(step, Step::Job(job) if !job.bounded));
         let number = self.restored.keys().next_back().copied().unwrap_or(0);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rainstorm_engine::{Error, ErrorKind, Result};
-use rainstorm_jobs::record::submitted::{names, read};
 use rainstorm_proto::client::execute_event::Event;
 use tokio::sync::mpsc;
 
@@ -22,7 +21,7 @@ const PAUSE_MAX: Duration = Duration::from_mins(1);
 pub(crate) async fn take_up(scripts: Arc<Scripts>) {
     let mut pause = PAUSE;
     let names = loop {
-        match names(&scripts.node.files).await {
+        match scripts.node.job_records().names().await {
             Ok(names) => break names,
             Err(error) => tracing::warn!(%error, "submitted scripts cannot be listed yet"),
         }
@@ -48,14 +47,13 @@ async fn resume_or_suspend(scripts: &Arc<Scripts>, name: &str) {
             return;
         }
     }
-    tracing::info!(job_id = name, "a submitted script goes on");
 }
 
 async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
     let clock = &scripts.node.clock;
     let deadline = clock.instant() + FILES_TIMEOUT;
     let found = loop {
-        match read(&scripts.node.files, &scripts.node.writer, name).await {
+        match scripts.node.job_records().resume_request(name, &scripts.node.writer).await {
             Err(error) if error.kind() == ErrorKind::Retry && clock.instant() < deadline => {
                 tracing::info!(job_id = name, %error, "a submitted script waits for its files");
                 clock.sleep(PAUSE).await;
@@ -75,6 +73,7 @@ async fn resume(scripts: &Arc<Scripts>, name: &str) -> Result<()> {
             return Err(Error::Invalid(causes.collect::<Vec<_>>().join(": ")));
         }
     }
+    tracing::info!(job_id = name, "a submitted script goes on");
     Ok(())
 }
 
@@ -83,7 +82,7 @@ mod tests {
     use std::sync::atomic::Ordering;
 
     use object_store::ObjectStore;
-    use rainstorm_jobs::record::submitted::Submitted;
+    use rainstorm_jobs::record::{DesiredState, JobRecords, Submission};
     use rainstorm_jobs::testing::LossyStore;
     use rainstorm_proto::client::ExecuteRequest;
 
@@ -99,7 +98,14 @@ mod tests {
         let (text, job_name) = (text.to_owned(), "copy".to_owned());
         let request =
             ExecuteRequest { text, job_name, detached: true, ..ExecuteRequest::default() };
-        Submitted::new("id", &request, [].into()).write(&files, "copy").await.unwrap();
+        let submission = Submission {
+            id: "id".into(),
+            desired_state: DesiredState::Running,
+            request,
+            abandoned_checkpoints: [].into(),
+        };
+        let records = JobRecords::new(&files);
+        records.update("copy", |it| it.submission = Some(submission.clone())).await.unwrap();
         let master = master(&files).await;
         store.fails_listing.store(true, Ordering::Relaxed);
         take_up(Arc::clone(&master.scripts)).await;

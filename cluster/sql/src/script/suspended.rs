@@ -1,14 +1,19 @@
 //! How a submitted script ends, or is suspended because it cannot resume.
 //!
-//! A suspended script keeps its `submitted` record, so the next leader tries again. An ended one keeps only its SQL.
+//! The desired state of a suspended script stays `Running`, so the next leader tries again.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use rainstorm_engine::Result;
 use rainstorm_jobs::JobState;
-use rainstorm_jobs::record::{history as past_jobs, submitted};
 use rainstorm_proto::client::Job;
 
 use super::{ScriptRun, Scripts};
 use crate::events::Stop;
+
+/// The time between attempts to record that a script has stopped.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl ScriptRun {
     /// Records how a script without a client has stopped.
@@ -29,11 +34,27 @@ impl ScriptRun {
             }
             Ok(()) | Err(Stop::Gone) => {}
         }
-        if self.named
+        if let Some(id) = &self.submission
             && !jobs.are_suspended()
-            && let Err(error) = submitted::retire(&self.scripts.node.files, name).await
+            && let Err(error) = self.scripts.node.job_records().stop(name, Some(id)).await
         {
-            tracing::warn!(job_id = name, %error, "a script that has ended would be started again");
+            tracing::warn!(job_id = name, %error, "cannot record that a script has stopped; retrying");
+            tokio::spawn(retry_stop(Arc::clone(&self.scripts), name.to_owned(), id.clone()));
+        }
+    }
+}
+
+/// Retries until the record says that a submission has stopped. Otherwise the next leader would
+/// resume it.
+async fn retry_stop(scripts: Arc<Scripts>, name: String, id: String) {
+    loop {
+        tokio::select! {
+            () = scripts.jobs.resigned() => return,
+            () = scripts.node.clock.sleep(RETRY_INTERVAL) => {}
+        }
+        let records = scripts.node.job_records();
+        if scripts.jobs.are_suspended() || records.stop(&name, Some(&id)).await.is_ok() {
+            return;
         }
     }
 }
@@ -42,12 +63,13 @@ impl Scripts {
     /// Cancels the suspended script with this name or job id. Returns whether there was one.
     pub(crate) async fn cancel_suspended(&self, name: &str) -> Result<bool> {
         let Some(Job { name, .. }) = self.jobs.suspended_of(name).pop() else { return Ok(false) };
-        submitted::retire(&self.node.files, &name).await?;
+        let records = self.node.job_records();
+        records.stop(&name, None).await?;
         let now = self.node.clock.now_ms();
         for job in self.jobs.suspended_of(&name) {
             let state = JobState::Cancelled.name().to_owned();
             let job = Job { state, error: String::new(), ended_ms: now, ..job };
-            past_jobs::keep(&*self.node.files, &job).await?;
+            records.save_status(&job).await?;
             self.jobs.cancel_suspended(job);
         }
         Ok(true)

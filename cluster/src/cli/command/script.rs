@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use rainstorm_jobs::record::submitted::request as submitted_request;
+use rainstorm_jobs::record::JobRecords;
 use rainstorm_proto::client::ExecuteRequest;
 
 use super::files::open;
@@ -18,7 +18,8 @@ pub(super) async fn show_script(name: &str, target: &Target, context: &Context) 
     let fetch = async {
         let target = FsTarget { master: target.master.clone(), data: target.data.clone() };
         let files = open(&target, false, context).await?;
-        let found = submitted_request(&files.store(), name).await;
+        let found = JobRecords::new(&files.store()).read(name).await;
+        let found = found.map(|record| record.submission.map(|submission| submission.request));
         found.map_err(|error| CliError::failed(format!("read the SQL of {name}"), &error))
     };
     let found = context.interrupt.begin().or_interrupted(fetch).await?;

@@ -1,0 +1,59 @@
+//! Builds the request with which a new leader resumes a submitted script.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_engine::{Error, ErrorKind, Result};
+use rainstorm_proto::client::{ExecuteRequest, Restore};
+use serde::de::IgnoredAny;
+
+use super::store::{JobRecords, directory};
+use crate::{CheckpointStore, Head};
+
+impl JobRecords {
+    /// Returns the id of the active submission and the request that resumes it: from its latest
+    /// checkpoints, or from the beginning if it has none of its own. Returns `None` if the name has
+    /// no active submission.
+    ///
+    /// # Errors
+    /// `Storage`, or `Restore` if the record or a `head` cannot be read.
+    pub async fn resume_request(
+        &self,
+        name: &str,
+        writer: &str,
+    ) -> Result<Option<(String, ExecuteRequest)>> {
+        let record = self.read(name).await?;
+        let Some(submission) = record.active_submission().cloned() else { return Ok(None) };
+        let finished = record.last_run.unwrap_or_default().finished;
+        let steps = directory(name).join("steps");
+        let listed = self.files.list_with_delimiter(Some(&steps)).await;
+        let listed = listed.map_err(|error| Error::storage(format!("list {steps}"), error))?;
+        let mut has_checkpoint = false;
+        for step in listed.common_prefixes {
+            let number = step.filename().and_then(|number| number.parse::<usize>().ok());
+            let store = CheckpointStore::new(Arc::clone(&self.files), step, writer);
+            let Some(held) = store.head().await? else { continue };
+            check_available(&store, &held.head).await?;
+            let Some(latest) = held.head.checkpoints.last() else { continue };
+            let is_of = |run: &BTreeMap<usize, u64>| {
+                number.is_some_and(|number| run.get(&number) == Some(&latest.epoch))
+            };
+            has_checkpoint |= !is_of(&finished) && !is_of(&submission.abandoned_checkpoints);
+        }
+        let request = submission.request;
+        let restore = has_checkpoint.then_some(Restore { epoch: 0 });
+        let from = if has_checkpoint { String::new() } else { request.from };
+        let request = ExecuteRequest { restore, fresh: !has_checkpoint, from, ..request };
+        Ok(Some((submission.id, request)))
+    }
+}
+
+/// Fails if the files that a job resumes from are temporarily unavailable. The job itself reports
+/// permanent damage.
+async fn check_available(store: &CheckpointStore, head: &Head) -> Result<()> {
+    let mut errors = vec![store.attempt::<IgnoredAny>(head).await.err()];
+    if let Some(latest) = head.checkpoints.last() {
+        errors.push(store.manifest(latest).await.err());
+    }
+    errors.into_iter().flatten().find(|error| error.kind() == ErrorKind::Retry).map_or(Ok(()), Err)
+}
