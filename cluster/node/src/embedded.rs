@@ -1,5 +1,5 @@
-//! A whole cluster in one process: a node that leads and works, joined over loopback as several would
-//! be over a network.
+//! A whole cluster inside the calling process: one node that is both master and worker. Its parts
+//! communicate over loopback, as they would over a network.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZero;
@@ -13,25 +13,27 @@ use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::client::client_client::ClientClient;
 use tonic::transport::Channel;
 
-use crate::{Node, StartError, process as node};
+use crate::config as node;
+use crate::error::StartError;
+use crate::process::Node;
 
-/// How an embedded cluster is started.
+/// The configuration of an embedded cluster.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Directory of its data. One process at a time.
+    /// The data directory. Only one process can use it at a time.
     pub data: PathBuf,
-    /// Tasks of a stage at a time, and compute threads; default: one per core.
+    /// The number of slots, and of compute threads. The default is one per core.
     pub slots: Option<usize>,
     /// Whether a query may read the standard input of this process.
     pub standard_input: bool,
-    /// What commands of other processes have to show, if anything.
+    /// The key that other processes must present, if any.
     pub key: Option<ClusterKey>,
-    /// The clocks that it goes by: those of the machine, but in tests.
+    /// The clock, which is the system clock except in tests.
     pub clock: ClockRef,
 }
 
 impl Config {
-    /// Makes the configuration of a cluster without a key that uses all cores.
+    /// Returns the configuration of a cluster that has no key and uses all cores.
     #[must_use]
     pub fn new(data: PathBuf) -> Self {
         Self { data, slots: None, standard_input: false, key: None, clock: Arc::new(SystemClock) }
@@ -45,10 +47,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster and returns when its worker takes tasks.
+    /// Starts a cluster and returns once its worker accepts tasks.
     ///
     /// # Errors
-    /// Where the data directory is in use or damaged, or something cannot be started.
+    /// If the data directory is in use or damaged, or something cannot be started.
     pub async fn start(config: Config) -> Result<Self, StartError> {
         let Config { data, slots, standard_input, key, clock } = config;
         let caller = Caller::of_command(key.clone());
@@ -63,24 +65,24 @@ impl Cluster {
         Ok(Self { node: Node::start(config).await?, caller })
     }
 
-    /// Returns where clients find it, as `HOST:PORT`.
+    /// Returns the address for clients, as `HOST:PORT`.
     #[must_use]
     pub fn address(&self) -> String {
         self.node.address().to_owned()
     }
 
-    /// Returns a client of it, which connects when it is first used.
+    /// Returns a client, which connects on first use.
     ///
     /// # Panics
-    /// Never: the address is one.
+    /// Never: a listener's address is a valid URI authority.
     #[must_use]
     pub fn client(&self) -> ClientClient<Channel> {
         let endpoint = dial::endpoint(&self.address(), &self.caller);
-        let endpoint = endpoint.expect("the address of a listener is a URI's");
+        let endpoint = endpoint.expect("a listener's address is a valid URI authority");
         ClientClient::new(endpoint.connect_lazy()).max_decoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    /// Stops all jobs and gives the data directory free.
+    /// Stops all jobs and releases the data directory.
     pub async fn stop(self) {
         self.node.stop().await;
     }

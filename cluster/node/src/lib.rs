@@ -1,8 +1,22 @@
-//! One process of a cluster: its wiring, its monitoring, and the embedded cluster.
+//! One process of a cluster.
+//!
+//! A [`Node`] owns a data directory and a listener, and hosts a master, a worker or both. Each
+//! module depends only on those listed before it:
+//!
+//! - `config`, `error`: the [`Config`] of a node, and why it may fail to start
+//! - `context`: the identity and services that the parts of a node share
+//! - `monitor`: metrics, health checks and system tables
+//! - `process`: starts, connects and stops the parts of a node
+//! - [`embedded`]: a single-node cluster inside the calling process
 
+mod config;
 mod context;
 pub mod embedded;
+mod error;
 mod monitor;
 pub mod process;
 
-pub use self::process::{Config, LogConfig, Node, StartError, found_cluster};
+pub use self::config::{Config, LogConfig};
+pub use self::error::StartError;
+pub use self::monitor::{MetricFamily, MetricKind, MetricScope, metric_families};
+pub use self::process::{Node, found_cluster};

@@ -8,14 +8,15 @@ use rainstorm_proto::client::client_client::ClientClient;
 
 use super::Monitor;
 
-/// Just below the second that Kubernetes waits by default.
+/// Just below the default probe timeout of Kubernetes, which is one second.
 const READY_TIMEOUT: Duration = Duration::from_millis(900);
 
 impl Monitor {
-    /// Checks this node's own storage. Other nodes do not matter: restarting this node would not repair them.
+    /// Checks this node's own storage. Other nodes do not matter: restarting this node would not
+    /// repair them.
     ///
     /// # Errors
-    /// What has failed.
+    /// A description of the failure.
     pub(super) async fn check_health(&self) -> Result<(), String> {
         if let Some(error) = self.files.as_ref().and_then(|files| files.replica().failure()) {
             return Err(format!("the Raft log has failed: {error}"));
@@ -24,8 +25,8 @@ impl Monitor {
         chunks.map_err(|error| format!("the chunk store has failed: {}", error.with_cause()))
     }
 
-    /// Checks that the node is healthy and that a leader answers it. Gossip is not enough for that, since a node
-    /// that is cut off suspects nobody.
+    /// Checks that the node is healthy and that a leader answers it. Gossip is not enough for that,
+    /// since a node that is cut off suspects nobody.
     ///
     /// # Errors
     /// Why the node is not ready.

@@ -1,4 +1,4 @@
-//! `/metrics`, `/healthz` and `/readyz`.
+//! The HTTP routes `/metrics`, `/healthz` and `/readyz`.
 
 use std::fmt;
 
@@ -17,11 +17,12 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 use super::Monitor;
+use super::families::MetricKind;
 use super::samples::Sample;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Returns the three, beside which services of gRPC may stand.
+/// Returns the three routes. gRPC services can be added to them.
 pub(crate) fn routes(monitor: Monitor) -> Routes {
     axum::Router::new()
         .route("/metrics", get(metrics))
@@ -31,40 +32,41 @@ pub(crate) fn routes(monitor: Monitor) -> Routes {
         .into()
 }
 
-/// Serves them and nothing else, to whoever asks.
+/// Serves only these routes, without asking for the cluster key.
 pub(crate) async fn serve(monitor: Monitor, listener: TcpListener) {
     let server = Server::builder().accept_http1(true).add_routes(routes(monitor));
     if let Err(error) = server.serve_with_incoming(incoming(listener)).await {
-        tracing::error!(%error, "metrics are not served any more");
+        tracing::error!(%error, "the metrics server has stopped");
     }
 }
 
-/// Says that a node lives and is not ready, until this is dropped: it may look for its cluster for any time.
+/// Reports the node as healthy but not ready until the future is dropped. A node may search for its
+/// cluster indefinitely.
 pub(crate) async fn serve_joining(listener: &TcpListener) {
-    // The next question may be for the node that has joined.
-    const ONCE: [(HeaderName, &str); 1] = [(CONNECTION, "close")];
+    // Close each connection, so that requests after the join reach the real server.
+    const CLOSE: [(HeaderName, &str); 1] = [(CONNECTION, "close")];
     let routes =
-        axum::Router::new().route("/healthz", get(async || (ONCE, "ok\n"))).fallback(async || {
-            (StatusCode::SERVICE_UNAVAILABLE, ONCE, "the node is looking for its cluster\n")
+        axum::Router::new().route("/healthz", get(async || (CLOSE, "ok\n"))).fallback(async || {
+            (StatusCode::SERVICE_UNAVAILABLE, CLOSE, "the node is looking for its cluster\n")
         });
     let connections = futures::stream::poll_fn(|context| {
         listener.poll_accept(context).map_ok(|(socket, _)| socket).map(Some)
     });
     let server = Server::builder().accept_http1(true).add_routes(routes.into());
     if let Err(error) = server.serve_with_incoming(connections).await {
-        tracing::warn!(%error, "health is not served until this node has joined");
+        tracing::warn!(%error, "cannot serve health checks until this node has joined");
     }
 }
 
 async fn healthy(State(monitor): State<Monitor>) -> (StatusCode, String) {
-    verdict(monitor.check_health().await)
+    to_response(monitor.check_health().await)
 }
 
 async fn ready(State(monitor): State<Monitor>) -> (StatusCode, String) {
-    verdict(monitor.check_ready().await)
+    to_response(monitor.check_ready().await)
 }
 
-fn verdict(checked: Result<(), String>) -> (StatusCode, String) {
+fn to_response(checked: Result<(), String>) -> (StatusCode, String) {
     match checked {
         Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason + "\n"),
@@ -73,7 +75,7 @@ fn verdict(checked: Result<(), String>) -> (StatusCode, String) {
 
 async fn metrics(State(monitor): State<Monitor>) -> Result<impl IntoResponse, StatusCode> {
     let scrape = Scrape(monitor.samples().await);
-    let (mut registry, mut body) = (Registry::with_prefix("rainstorm"), String::new());
+    let (mut registry, mut body) = (Registry::default(), String::new());
     registry.register_collector(Box::new(scrape));
     text::encode(&mut body, &registry).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
     Ok(([(CONTENT_TYPE, OPEN_METRICS)], body))
@@ -84,16 +86,21 @@ struct Scrape(Vec<Sample>);
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for samples in self.0.chunk_by(|one, other| one.name == other.name) {
-            let (first, counter) = (&samples[0], samples[0].counter());
-            let kind = if counter.is_some() { MetricType::Counter } else { MetricType::Gauge };
-            let name = counter.unwrap_or(first.name);
+        for samples in self.0.chunk_by(|one, other| one.family.name == other.family.name) {
+            let first = samples[0].family;
+            let (name, kind) = match first.kind {
+                // The encoder appends the suffix to the samples.
+                MetricKind::Counter => (first.name.trim_end_matches("_total"), MetricType::Counter),
+                MetricKind::Gauge => (first.name, MetricType::Gauge),
+            };
             let mut family = encoder.encode_descriptor(name, first.help, None, kind)?;
             for Sample { labels, value, .. } in samples {
                 let mut sample = family.encode_family(labels)?;
-                match counter {
-                    Some(_) => sample.encode_counter::<NoLabelSet, _, f64>(value, None)?,
-                    None => sample.encode_gauge(value)?,
+                match first.kind {
+                    MetricKind::Counter => {
+                        sample.encode_counter::<NoLabelSet, _, f64>(value, None)?
+                    }
+                    MetricKind::Gauge => sample.encode_gauge(value)?,
                 }
             }
         }

@@ -1,8 +1,8 @@
-//! `rainstorm.logs`: what all nodes have logged so far, or a stream that goes on with it.
+//! The table `rainstorm.logs`: the logs of all nodes, as a bounded table or as a stream.
 //!
-//! The stream's position is the number of each node's next line, so that every line comes once, whether its node or
-//! SDFS has it by then.
-//! Its watermark follows the looks and not the lines, which may be rare, or say any time.
+//! The stream's position is the number of each node's next line, so every line is read once,
+//! whether it comes from its node or from the archive in SDFS. The watermark follows the polls
+//! rather than the lines, which may be rare or carry arbitrary timestamps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,42 +21,42 @@ use rainstorm_proto::logs::SearchRequest;
 use uuid::Uuid;
 
 use super::rows::{Columns, Rows};
-use super::tables::{RETRY_INTERVAL, VERDICT_TIMEOUT, missing};
+use super::tables::{RETRY_INTERVAL, UNREACHABLE_TIMEOUT, missing};
 use crate::context::Context;
 
-/// Time between two looks for new lines.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long after its time a line may come: longer than it takes to find that a node is dead and to read its last
-/// lines elsewhere.
+/// The interval between polls for new lines.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The watermark delay. It exceeds the time needed to declare a node dead and read its last lines
+/// from the archive.
 const DELAY_MS: i64 = 10_000;
-/// Bytes of text after which a batch is full.
+/// The size of the lines at which a batch is full.
 const BATCH_BYTES: usize = 8 << 20;
 
 pub(super) fn read(node: Context, scan: &SystemScan) -> BoxStream<'static, Result<SystemRows>> {
     let Some(from) = parse_position(scan.follows.as_deref().unwrap_or_default()) else {
-        let (what, reason) = ("the position in the logs".to_owned(), "it is none".to_owned());
+        let (what, reason) = ("the position in the logs".to_owned(), "it is malformed".to_owned());
         return stream::iter([Err(Error::Restore { what, reason })]).boxed();
     };
     let (caller, files) = (node.caller.clone(), Some(Arc::clone(&node.files)));
     let mut sources =
         Sources { caller, files, request: SearchRequest::default(), nodes: Vec::new(), from };
     for (column, operator, values) in &scan.comparisons {
-        narrow(&mut sources, column, *operator, values);
+        push_down(&mut sources, column, *operator, values);
     }
     let reader = Reader {
         node,
         sources,
         follows: scan.follows.is_some(),
         merge: None,
-        looked_ms: None,
+        polled_ms: None,
         skipped: 0,
         deadline: None,
     };
     stream::try_unfold(reader, Reader::next).boxed()
 }
 
-/// Has nodes leave out lines that fail a comparison, where they can tell.
-fn narrow(sources: &mut Sources, column: &str, operator: Operator, values: &[ScalarValue]) {
+/// Pushes a comparison down to the nodes, if they can evaluate it.
+fn push_down(sources: &mut Sources, column: &str, operator: Operator, values: &[ScalarValue]) {
     let request = &mut sources.request;
     let texts: Vec<&str> = values.iter().filter_map(|value| value.try_as_str().flatten()).collect();
     match (column, operator, values, texts.as_slice()) {
@@ -83,11 +83,11 @@ struct Reader {
     node: Context,
     sources: Sources,
     follows: bool,
-    /// What the look finds that is under way.
+    /// The results of the poll in progress.
     merge: Option<Merge>,
-    /// When the last one began.
-    looked_ms: Option<i64>,
-    /// Damaged lines that were not told of yet.
+    /// When the last poll started.
+    polled_ms: Option<i64>,
+    /// The number of damaged lines that have not been reported yet.
     skipped: u64,
     /// Until when a bounded query retries, set at its first failure.
     deadline: Option<Instant>,
@@ -105,23 +105,24 @@ impl Reader {
         }
         let rows = rows(&lines).map_err(|error| Error::compute("read the logs", error))?;
         let position = self.follows.then(|| print_position(&self.sources.from));
-        let watermark = self.looked_ms.filter(|_| lines.is_empty()).map(|looked| looked - DELAY_MS);
+        let watermark = self.polled_ms.filter(|_| lines.is_empty()).map(|polled| polled - DELAY_MS);
         Ok(Some((SystemRows { rows, position, watermark, skipped }, self)))
     }
 
-    /// Asks all nodes. A stream gets what is missing with a later look; a bounded query retries.
+    /// Starts a search on all nodes. A stream gets missing lines with a later poll; a bounded query
+    /// retries.
     async fn begin(&mut self) -> Result<Merge> {
-        if self.follows && self.looked_ms.is_some() {
-            self.node.clock.sleep(LOOK_INTERVAL).await;
+        if self.follows && self.polled_ms.is_some() {
+            self.node.clock.sleep(POLL_INTERVAL).await;
         }
         loop {
-            self.looked_ms = Some(self.node.clock.now_ms());
+            self.polled_ms = Some(self.node.clock.now_ms());
             let Begun { sources, troubles, .. } =
                 self.sources.begin(&self.node.members.list()).await;
             // The copy in SDFS stands in for a node that the failure detector cannot reach either.
             let members = self.node.members.list();
             let is_replaced = |name: &str| {
-                members.iter().any(|member| member.name == name && member.state != "alive")
+                members.iter().any(|member| member.name == name && !member.is_alive())
                     && sources.iter().any(|source| source.name == name)
             };
             match troubles.iter().find(|(name, _)| !self.follows && !is_replaced(name)) {
@@ -134,14 +135,14 @@ impl Reader {
     /// Waits before the next attempt, or fails if the query has retried for too long.
     async fn wait_to_retry(&mut self, node: &str, trouble: &str) -> Result<()> {
         let now = self.node.clock.instant();
-        if now >= *self.deadline.get_or_insert(now + VERDICT_TIMEOUT) {
+        if now >= *self.deadline.get_or_insert(now + UNREACHABLE_TIMEOUT) {
             return Err(missing("logs", node, trouble));
         }
         self.node.clock.sleep(RETRY_INTERVAL).await;
         Ok(())
     }
 
-    /// Returns the next lines of a look; none at its end.
+    /// Returns the next lines of the current poll, or none at its end.
     async fn lines(&mut self) -> Result<Vec<Found>> {
         let mut merge = match self.merge.take() {
             Some(merge) => merge,
@@ -161,9 +162,9 @@ impl Reader {
                     self.wait_to_retry(&node, &trouble).await?;
                     merge = self.begin().await?;
                 }
-                // A stream would meet the same damage with each look.
+                // A stream would report the same damage at every poll.
                 Some(Merged::Damage(peer, error, lines)) if !self.follows => {
-                    tracing::warn!(peer, error, "a query leaves out lines of the log");
+                    tracing::warn!(peer, error, "a query skips damaged log lines");
                     self.skipped += lines;
                 }
                 Some(_) => {}
@@ -180,11 +181,11 @@ fn print_position(from: &BTreeMap<Uuid, u64>) -> String {
 }
 
 fn parse_position(text: &str) -> Option<BTreeMap<Uuid, u64>> {
-    let of_node = |text: &str| {
+    let parse_entry = |text: &str| {
         let (node, next) = text.split_once(':')?;
         Some((node.parse().ok()?, next.parse().ok()?))
     };
-    text.split_whitespace().map(of_node).collect()
+    text.split_whitespace().map(parse_entry).collect()
 }
 
 fn rows(lines: &[Found]) -> Rows {

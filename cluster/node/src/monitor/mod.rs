@@ -1,10 +1,12 @@
-//! What a cluster tells of itself.
+//! Metrics, health checks and system tables.
 //!
-//! - [`samples`]: a node's figures; [`http`]: the same for Prometheus, and the checks of [`health`]
-//! - [`service`]: a node's rows of the tables of the schema `rainstorm`, written by [`rows`]
-//! - [`tables`]: puts them together for a query; [`log_table`]: the same for the logs
-//! - [`summary`]: measures of tasks, for people
+//! - [`families`] declares the metrics, and [`samples`] collects their values.
+//! - [`http`] serves them to Prometheus, along with the checks of [`health`].
+//! - [`service`] returns this node's rows of the tables in the schema `rainstorm`, built by
+//!   [`rows`].
+//! - [`tables`] gathers those rows from all nodes for a query; [`log_table`] does so for the logs.
 
+mod families;
 mod health;
 pub(crate) mod http;
 mod log_table;
@@ -17,22 +19,22 @@ use std::sync::Arc;
 
 use rainstorm_membership::Gossip;
 use rainstorm_sdfs::{Chunks, Sdfs};
-use rainstorm_sql as master;
-use rainstorm_sql::Master;
+use rainstorm_sql::{Current, Master};
 use rainstorm_worker::Worker;
 
+pub use self::families::{MetricFamily, MetricKind, MetricScope, metric_families};
 pub(crate) use self::tables::ClusterTables;
 use crate::context::Context;
 
-/// Looks at the parts of a node when somebody asks: none of them knows of it. Cheap to clone.
+/// Inspects the parts of a node on request. The parts do not know of it. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Monitor {
     pub(crate) node: Context,
     pub(crate) gossip: Arc<Gossip>,
     pub(crate) chunks: Chunks,
-    /// The records and who leads, where it is a master.
+    /// The file metadata and Raft replica, if this node is a master.
     pub(crate) files: Option<Sdfs>,
-    pub(crate) current: Option<master::Current>,
+    pub(crate) current: Option<Current>,
     pub(crate) worker: Option<Worker>,
 }
 

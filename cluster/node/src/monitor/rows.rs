@@ -1,4 +1,4 @@
-//! Lists of things as rows. The engine casts columns to the types that tables declare.
+//! Builds the rows of system tables. The engine casts each column to its declared type.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use arrow::array::{
 use arrow::error::ArrowError;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_logs::OPERATOR_SEPARATOR;
-use rainstorm_proto::client::{Checkpoint, Job};
+use rainstorm_proto::client::Job;
 use rainstorm_proto::monitor::TaskMeasures;
 
 pub(super) type Rows = Result<RecordBatch, ArrowError>;
 
-/// Makes a row of each item, column by column.
+/// Builds a batch with one row per item, a column at a time.
 pub(super) struct Columns<'a, T> {
     items: &'a [T],
     columns: Vec<(&'static str, ArrayRef)>,
@@ -41,7 +41,7 @@ impl<'a, T> Columns<'a, T> {
         self.number(name, &|item| i64::try_from(of(item).into()).ok())
     }
 
-    /// Adds whole numbers, or times in milliseconds since 1970.
+    /// Adds a column of integers, or of Unix times in milliseconds.
     pub(super) fn number(mut self, name: &'static str, of: &dyn Fn(&T) -> Option<i64>) -> Self {
         self.columns.push((name, Arc::new(self.items.iter().map(of).collect::<Int64Array>())));
         self
@@ -118,12 +118,12 @@ pub(super) fn operators(jobs: &[Job], now: TimestampMs) -> Rows {
         task.operators
             .iter()
             .zip(0_u32..)
-            .map(move |(operator, place)| (job, task, place, operator))
+            .map(move |(operator, ordinal)| (job, task, ordinal, operator))
     });
     Columns::of(&all.collect::<Vec<_>>())
         .text("job_id", |(job, ..)| &job.id)
         .count("stage", |(_, task, ..)| task.stage)
-        .count("ordinal", |(.., place, _)| *place)
+        .count("ordinal", |(.., ordinal, _)| *ordinal)
         .text("operator", |(.., it)| &it.name)
         .count("subtask", |(_, task, ..)| task.subtask)
         .text("node", |(_, task, ..)| &task.node)
@@ -145,15 +145,11 @@ pub(super) fn operators(jobs: &[Job], now: TimestampMs) -> Rows {
 
 pub(super) fn checkpoints(jobs: &[Job]) -> Rows {
     let all = jobs.iter().flat_map(|job| job.checkpoints.iter().map(move |it| (job, it)));
-    let state = |job: &Job, checkpoint: &Checkpoint| match &*checkpoint.error {
-        "" if checkpoint.epoch > job.epoch => "under way",
-        "" => "committed",
-        _ => "failed",
-    };
+
     Columns::of(&all.collect::<Vec<_>>())
         .text("job_id", |(job, _)| &job.id)
         .count("epoch", |(_, it)| it.epoch)
-        .text("state", |(job, it)| state(job, it))
+        .text("state", |(job, it)| job.checkpoint_state(it).name())
         .number("triggered", &|(_, it)| Some(it.triggered_ms))
         .count("duration_ms", |(_, it)| it.duration_ms)
         .count("alignment_ms", |(_, it)| it.alignment_ms)

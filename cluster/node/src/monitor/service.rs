@@ -1,4 +1,4 @@
-//! A node's rows of the tables of the system.
+//! The `Monitor` service, which returns this node's rows of a system table.
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use rainstorm_jobs::codec::encode_streams;
@@ -12,13 +12,14 @@ use super::Monitor;
 use super::rows::{self, Columns, Rows};
 
 impl Monitor {
-    /// Returns the service to be served at the node's address.
+    /// Returns the gRPC service.
     pub(crate) fn service(&self) -> MonitorServer<Self> {
         MonitorServer::new(self.clone()).max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
     async fn rows(&self, table: &str) -> Result<Rows, Status> {
-        let leader = || self.leader().ok_or_else(|| Status::unavailable("it does not lead"));
+        let leader =
+            || self.leader().ok_or_else(|| Status::unavailable("this master is not the leader"));
         Ok(match table {
             "members" => table_of_members(&leader()?.members()),
             "jobs" => rows::jobs(&leader()?.jobs()),
@@ -27,7 +28,7 @@ impl Monitor {
             "checkpoints" => rows::checkpoints(&leader()?.jobs()),
             "chunks" => self.chunk_rows(),
             "metrics" => self.metric_rows().await,
-            _ => return Err(Status::not_found(format!("the system has no table '{table}'"))),
+            _ => return Err(Status::not_found(format!("unknown system table '{table}'"))),
         })
     }
 
@@ -42,8 +43,8 @@ impl Monitor {
     async fn metric_rows(&self) -> Rows {
         Columns::of(&self.samples().await)
             .text("node", |_| &self.node.name)
-            .text("name", |sample| format!("rainstorm_{}", sample.name))
-            .text("kind", |sample| if sample.counter().is_some() { "counter" } else { "gauge" })
+            .text("name", |sample| sample.family.name)
+            .text("kind", |sample| sample.family.kind.to_string())
             .map("labels", |sample| sample.labels.iter().map(|(key, value)| (*key, &**value)))?
             .real("value", |sample| sample.value)
             .finish()

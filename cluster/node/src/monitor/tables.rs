@@ -1,4 +1,5 @@
-//! Tables of the schema `rainstorm`. Where rows may be missing a query fails: a wrong count is worse than none.
+//! Gathers the tables of the schema `rainstorm` from the nodes. A query fails if rows may be
+//! missing, because a wrong count is worse than an error.
 
 use std::io::Cursor;
 use std::time::Duration;
@@ -12,7 +13,6 @@ use object_store::ObjectMeta;
 use rainstorm_engine::batch::TARGET_BATCH_ROWS;
 use rainstorm_engine::storage::{SystemRows, SystemScan, SystemTables};
 use rainstorm_engine::{Error, Result};
-use rainstorm_logs::distributed::is_gone;
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::connection;
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
@@ -25,15 +25,15 @@ use super::log_table;
 use super::rows::Columns;
 use crate::context::Context;
 
-/// How long a node may take to begin with its rows.
+/// How long a node may take to start sending its rows.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a query waits for a silent node to answer or to be declared dead.
-pub(super) const VERDICT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time between two attempts meanwhile.
+pub(super) const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The interval between retries during that wait.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Reads them as one node reaches the others.
+/// Reads system tables through this node's connections to the others.
 #[derive(Debug)]
 pub(crate) struct ClusterTables(pub(crate) Context);
 
@@ -62,25 +62,25 @@ fn file_rows(files: Vec<object_store::Result<ObjectMeta>>) -> Result<RecordBatch
         .map_err(|error| Error::compute("list all files", error))
 }
 
-/// Asks each node for what is its own, and the master that leads for the rest.
+/// Reads per-node tables from every member, and all other tables from the leader.
 async fn gather(node: Context, table: String) -> Result<Vec<RecordBatch>> {
     if !["metrics", "chunks"].contains(&&*table) {
         return ask("the leading master", node.leader.get().1, &table).await;
     }
     let mut members = node.members.list();
-    members.retain(|member| !is_gone(member));
+    members.retain(|member| !member.is_gone());
     let asked = members.into_iter().map(|member| ask_member(&node, member, &table));
     Ok(try_join_all(asked).await?.concat())
 }
 
-/// Returns a member's rows. A member that dies has none, and only the membership can tell that it has died.
+/// Returns a member's rows, or no rows once the failure detector declares it dead.
 async fn ask_member(node: &Context, member: MemberStatus, table: &str) -> Result<Vec<RecordBatch>> {
     let connection = connection(&member.address, &node.caller);
     let connection =
         connection.map_err(|error| missing(table, &member.name, &error.to_string()))?;
-    let deadline = node.clock.instant() + VERDICT_TIMEOUT;
+    let deadline = node.clock.instant() + UNREACHABLE_TIMEOUT;
     let is_member =
-        |it: &MemberStatus| it.uuid == member.uuid && it.address == member.address && !is_gone(it);
+        |it: &MemberStatus| it.uuid == member.uuid && it.address == member.address && !it.is_gone();
     loop {
         match ask(&member.name, connection.clone(), table).await {
             Err(_) if !node.members.list().iter().any(is_member) => return Ok(Vec::new()),
@@ -105,7 +105,7 @@ async fn ask(who: &str, connection: Connection, table: &str) -> Result<Vec<Recor
     Ok(all)
 }
 
-/// Says why a node's rows of a table are missing.
+/// Returns the error for a node whose rows cannot be read.
 pub(super) fn missing(table: &str, node: &str, why: &str) -> Error {
     Error::io(format!("read rainstorm.{table} of {node}"), std::io::Error::other(why))
 }

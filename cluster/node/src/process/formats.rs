@@ -1,7 +1,7 @@
 //! The versions of the small text files in a data directory.
 //!
-//! Their readers skip lines that they do not understand, and their writers replace them. So a node checks all of them
-//! before it starts. Version 1 of each is written without a header.
+//! Their readers skip lines that they do not understand, and their writers replace them. So a node
+//! checks all of them before it starts. Version 1 of each is written without a header.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ const FILES: [(&str, Format); 6] = [
     ("logs/followed", Format::new("followed", 1)),
 ];
 
-/// Refuses a data directory in which one of the files has a newer format.
+/// Refuses a data directory if one of the files has a newer format.
 pub(super) fn check(directory: &Path) -> Result<(), Error> {
     for (name, format) in FILES {
         let path = directory.join(name);

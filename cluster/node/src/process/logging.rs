@@ -1,4 +1,4 @@
-//! A node's log: written to its disk, and kept in the cluster's files.
+//! A node's log, which is written to its disk and archived in SDFS.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,56 +9,39 @@ use rainstorm_base::time::SystemClock;
 use rainstorm_engine::{Error, Result};
 use rainstorm_logs as logs;
 use rainstorm_logs::distributed::LogsOfNode;
-use rainstorm_logs::{Config, Follower, Journal, Keeper, LogFiles, Queue, Writer};
+use rainstorm_logs::{Config, Follower, Journal, Keeper, Queue, Writer};
 use rainstorm_membership::{Health, Role};
 use rainstorm_proto::logs::logs_server::LogsServer;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::config::LogConfig;
 use crate::context::Context;
 
-/// Time between two times that new lines are put into the cluster's files: with the time that it takes,
-/// less than a second.
-const KEEP_INTERVAL: Duration = Duration::from_millis(750);
-/// Times of these between two looks for old ones.
-const KEEPS_BETWEEN_LOOKS: usize = 400;
-/// How long the last lines may take to get there when a node ends.
-const LAST_KEEP_TIMEOUT: Duration = Duration::from_millis(500);
+/// The interval at which new lines are archived. Including the write, a line is archived within a
+/// second.
+const ARCHIVE_INTERVAL: Duration = Duration::from_millis(750);
+/// The number of such rounds between deletions of expired lines.
+const ROUNDS_PER_CLEANUP: usize = 400;
+/// How long a stopping node waits for its last lines to be archived.
+const FINAL_ARCHIVE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What a node logs beside its own lines, and how much it keeps.
-#[derive(Debug, Clone)]
-pub struct LogConfig {
-    /// Files of other services that it follows.
-    pub files: Vec<LogFiles>,
-    /// How long lines are kept; default 7 days. In the cluster's files the shortest of all nodes holds.
-    pub kept_time: Duration,
-    /// Compressed bytes on its disk, and again in the cluster's files; default 1 GiB. The oldest go first.
-    pub kept_bytes: u64,
-}
-
-impl Default for LogConfig {
-    fn default() -> Self {
-        let Config { kept_bytes, kept_time, .. } = Config::default();
-        Self { files: Vec::new(), kept_time, kept_bytes }
-    }
-}
-
-/// What a node says, from its start on.
+/// The tasks that write and archive a node's log.
 pub(super) struct Logging {
     journal: Arc<Journal>,
     /// Reads files of other services until it is dropped.
     follower: Follower,
     /// Writes until it is dropped.
     writer: Writer,
-    /// Puts lines into the cluster's files.
-    keeping: Option<AbortOnDropHandle<()>>,
+    /// Archives lines in SDFS.
+    archiving: Option<AbortOnDropHandle<()>>,
 }
 
 impl Logging {
-    /// Goes on with the log in a node's directory.
+    /// Opens the log in a node's data directory and starts appending to it.
     ///
     /// # Errors
-    /// `Io` where it cannot be read.
-    pub(super) fn begin(
+    /// `Io` if it cannot be read.
+    pub(super) fn start(
         data: &DataDirectory,
         (name, address): (&str, &str),
         config: &LogConfig,
@@ -77,19 +60,19 @@ impl Logging {
         let follower = Follower::start(files, &directory, queue, now_us).map_err(failed)?;
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(target: EVENTS, name, address, version, "node starts");
-        Ok(Self { journal, follower, writer, keeping: None })
+        Ok(Self { journal, follower, writer, archiving: None })
     }
 
-    /// Returns the service that searches it.
+    /// Returns the service that searches the log.
     pub(super) fn service(&self, context: &Context) -> LogsServer<LogsOfNode> {
         let journal = Arc::clone(&self.journal);
         LogsOfNode { journal, node: context.identity.node_id }.service()
     }
 
-    /// Puts lines into the cluster's files from now on.
-    pub(super) fn keep(&mut self, context: &Context) {
-        let keep = keep(self.keeper(context), self.journal.config(), context.clone());
-        self.keeping = Some(AbortOnDropHandle::new(tokio::spawn(keep)));
+    /// Starts archiving lines in SDFS.
+    pub(super) fn start_archiving(&mut self, context: &Context) {
+        let archive = archive(self.keeper(context), self.journal.config(), context.clone());
+        self.archiving = Some(AbortOnDropHandle::new(tokio::spawn(archive)));
     }
 
     fn keeper(&self, context: &Context) -> Keeper {
@@ -97,22 +80,22 @@ impl Logging {
         Keeper::new(journal, files, context.identity.node_id)
     }
 
-    /// Writes what has been said, also into the cluster's files while these can be reached.
-    pub(super) async fn end(self, context: &Context) {
+    /// Flushes the log, and archives its last lines if SDFS is reachable.
+    pub(super) async fn stop(self, context: &Context) {
         tracing::info!(target: EVENTS, name = context.name, "node ends");
         let mut keeper = self.keeper(context);
-        drop(self.keeping);
+        drop(self.archiving);
         let (follower, writer) = (self.follower, self.writer);
-        // They wait for the disk.
+        // Dropping them blocks on the disk.
         let _ = tokio::task::spawn_blocking(move || drop((follower, writer))).await;
-        if outlives(context) && context.members.leader().is_some() {
-            let _ = tokio::time::timeout(LAST_KEEP_TIMEOUT, keeper.keep()).await;
+        if has_other_master(context) && context.members.leader().is_some() {
+            let _ = tokio::time::timeout(FINAL_ARCHIVE_TIMEOUT, keeper.keep()).await;
         }
     }
 }
 
-/// Tells whether the cluster's files are on other disks than the node's own.
-fn outlives(context: &Context) -> bool {
+/// Returns whether another master is alive, so that the archive would outlive this node.
+fn has_other_master(context: &Context) -> bool {
     let members = context.members.members();
     members.iter().any(|(member, health)| {
         *health == Health::Alive
@@ -121,24 +104,24 @@ fn outlives(context: &Context) -> bool {
     })
 }
 
-async fn keep(mut keeper: Keeper, config: Config, context: Context) {
+async fn archive(mut keeper: Keeper, config: Config, context: Context) {
     let (mut rounds, mut is_failing) = (0_usize, false);
     loop {
-        context.clock.sleep(KEEP_INTERVAL).await;
-        if !outlives(&context) {
+        context.clock.sleep(ARCHIVE_INTERVAL).await;
+        if !has_other_master(&context) {
             continue;
         }
         let mut kept = keeper.keep().await;
-        if kept.is_ok() && (rounds.is_multiple_of(KEEPS_BETWEEN_LOOKS) || keeper.has_added_much()) {
+        if kept.is_ok() && (rounds.is_multiple_of(ROUNDS_PER_CLEANUP) || keeper.has_added_much()) {
             kept = keeper.remove_old(config, SystemClock::now_us()).await;
         }
         rounds += 1;
-        // Said once: each line would be one more to keep.
+        // Logged once, because each warning is another line to archive.
         match kept {
             Ok(()) => is_failing = false,
             Err(error) if !is_failing => {
                 is_failing = true;
-                tracing::warn!(target: EVENTS, %error, "this log is on the node's own disk alone");
+                tracing::warn!(target: EVENTS, %error, "cannot archive the log; it is only on this node's disk");
             }
             Err(_) => {}
         }

@@ -1,4 +1,4 @@
-//! Where a node listens, and what it serves there.
+//! A node's listeners and the services on them.
 
 use std::net::SocketAddr;
 
@@ -11,7 +11,7 @@ use rainstorm_proto::chunks::chunks_server;
 use rainstorm_proto::files::files_server;
 use rainstorm_proto::masters::masters_server;
 use rainstorm_sdfs::{ChunksServer, FilesServer, MastersServer};
-use rainstorm_sql as master;
+use rainstorm_sql::{client_service, session_service, worker_service};
 use rainstorm_worker::Worker;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinHandle;
@@ -21,10 +21,10 @@ use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
 
 use super::logging::Logging;
-use crate::Config;
+use crate::config::Config;
 use crate::monitor::{Monitor, http};
 
-/// How many ports are tried where any will do.
+/// How many ports are tried if the configured port is 0.
 const PORT_TRIES: u32 = 100;
 
 pub(super) struct Listeners {
@@ -33,7 +33,7 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    /// Opens them, and the socket for gossip.
+    /// Binds the listeners and the gossip socket.
     pub(super) async fn bind(config: &Config) -> Result<(Self, UdpSocket), Error> {
         let (services, socket) = bind(config.listen).await?;
         let metrics = match config.metrics_listen {
@@ -43,8 +43,8 @@ impl Listeners {
         Ok((Self { services, metrics }, socket))
     }
 
-    /// Answers questions about the node's health while it looks for its cluster.
-    pub(super) async fn while_joining<T>(&self, look: impl Future<Output = T>) -> T {
+    /// Answers health checks while the node searches for its cluster.
+    pub(super) async fn while_joining<T>(&self, search: impl Future<Output = T>) -> T {
         let serve = async {
             if let Some(listener) = &self.metrics {
                 http::serve_joining(listener).await;
@@ -52,12 +52,12 @@ impl Listeners {
             std::future::pending().await
         };
         tokio::select! {
-        found = look => found,
+        found = search => found,
         never = serve => never,
         }
     }
 
-    /// Returns where others find the node.
+    /// Returns the address that the node advertises.
     pub(super) fn address(&self, config: &Config) -> Result<String, Error> {
         let address = self.services.local_addr().map_err(|error| failed(config.listen, error))?;
         Ok(config.advertise.clone().unwrap_or_else(|| address.to_string()))
@@ -68,8 +68,8 @@ fn failed(listen: SocketAddr, error: std::io::Error) -> Error {
     Error::io(format!("listen on {listen}"), error)
 }
 
-/// Opens the two sockets of a node, for its services and for gossip, at one port. Where any will do, one
-/// is found that is free for both.
+/// Binds the TCP listener and the gossip socket to the same port. For port 0, finds a port that is
+/// free for both.
 async fn bind(listen: SocketAddr) -> Result<(TcpListener, UdpSocket), Error> {
     let mut tries = PORT_TRIES;
     loop {
@@ -83,7 +83,7 @@ async fn bind(listen: SocketAddr) -> Result<(TcpListener, UdpSocket), Error> {
     }
 }
 
-/// Serves what the parts of a node do for others.
+/// Starts serving the node's gRPC services and HTTP routes.
 pub(super) fn serve(
     parts: Monitor,
     log: &Logging,
@@ -119,9 +119,9 @@ pub(super) fn serve(
         .add_service(log.service(context))
         .add_optional_service(files)
         .add_optional_service(masters)
-        .add_optional_service(parts.current.clone().map(master::client_service))
-        .add_optional_service(parts.current.clone().map(master::session_service))
-        .add_optional_service(parts.current.clone().map(master::worker_service))
+        .add_optional_service(parts.current.clone().map(client_service))
+        .add_optional_service(parts.current.clone().map(session_service))
+        .add_optional_service(parts.current.clone().map(worker_service))
         .add_optional_service(parts.worker.as_ref().map(Worker::service));
     let stopped = stop.cancelled_owned();
     Ok(tokio::spawn(async move {
@@ -135,7 +135,7 @@ pub(super) fn serve(
             server.serve_with_incoming_shutdown(connections, stopped).await
         };
         if let Err(error) = served {
-            tracing::error!(error = %error, "the node's server ended");
+            tracing::error!(error = %error, "the node's server has stopped");
         }
     }))
 }

@@ -11,12 +11,12 @@ use tonic::Code;
 
 use crate::context::Context;
 
-/// Time between two rounds.
-const MEET_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between rounds.
+const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Joins the node with every part of its cluster that a seed leads to. A master also stores the addresses of the
-/// other masters in `contacts`, for its next start.
-pub(super) async fn meet(
+/// Connects the node to every partition of its cluster that a seed belongs to. A master also stores
+/// the addresses of the other masters in `contacts`, for its next start.
+pub(super) async fn contact_seeds(
     gossip: Arc<Gossip>,
     context: Context,
     named: Vec<String>,
@@ -42,8 +42,8 @@ pub(super) async fn meet(
                 }
                 Err(_) => continue,
             };
-            // Another cluster may have taken over the address of a seed. That must not stop a node that has found
-            // its own cluster, or that only remembers the address.
+            // Another cluster may have taken over the address of a seed. That must not stop a node
+            // that has found its own cluster, or that only remembers the address.
             if !has_met_others && seeds.is_named(&address) {
                 return gossip.refuse(format!("{address} says: {reason}"));
             }
@@ -58,7 +58,7 @@ pub(super) async fn meet(
                 contacts.write(addresses);
             }
         }
-        context.clock.sleep(MEET_INTERVAL).await;
+        context.clock.sleep(CONTACT_INTERVAL).await;
     }
 }
 

@@ -1,4 +1,4 @@
-//! A node's worker.
+//! The worker role of a node.
 
 use std::sync::Arc;
 
@@ -8,18 +8,18 @@ use rainstorm_worker::{GrpcMaster, Worker, WorkerConfig};
 
 use crate::context::Context;
 
-/// A worker, and its way to the master.
-pub(super) struct Working {
+/// A worker and its connection to the leading master.
+pub(super) struct WorkerRole {
     name: String,
     worker: Worker,
     master: GrpcMaster,
 }
 
-impl Working {
-    /// Makes a worker that runs nothing yet.
+impl WorkerRole {
+    /// Creates a worker that runs nothing yet.
     ///
     /// # Errors
-    /// `Io` where threads cannot be started.
+    /// `Io` if threads cannot be started.
     pub(super) fn new(context: &Context, slots: usize) -> Result<Self> {
         let master = GrpcMaster::new(context.leader.clone());
         let config = WorkerConfig {
@@ -38,10 +38,10 @@ impl Working {
         self.worker.clone()
     }
 
-    /// Has the tasks here move to other workers.
+    /// Asks the leader to move this worker's tasks to other workers.
     pub(super) async fn drain(&self) {
         if let Err(status) = self.master.drain(&self.name).await {
-            tracing::warn!(error = %status, "tasks do not move to other workers");
+            tracing::warn!(error = %status, "cannot move this node's tasks to other workers");
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a master node does for the others: it takes part in the log, and leads jobs while it leads that.
+//! The master role of a node: it takes part in Raft, and runs a [`Master`] while it is the leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,71 +7,80 @@ use std::time::Duration;
 use rainstorm_engine::{ErrorKind, Result};
 use rainstorm_membership::{Gossip, Health, Member, Role};
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::state::{AdminState, MemberState};
 use rainstorm_sdfs::ring::epoch::Disk;
 use rainstorm_sdfs::ring::watch::Watch;
 use rainstorm_sdfs::{FsError, Sdfs};
-use rainstorm_sql as master;
-use rainstorm_sql::Master;
+use rainstorm_sql::{Current, Master};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use crate::context::Context;
 
-/// Time between two looks at which masters there are.
-const TEND_INTERVAL: Duration = Duration::from_millis(500);
-/// Looks without a leader after which something is said.
-const LOOKS_WITHOUT_LEADER: usize = 10;
-/// Time between two tries to open the master.
+/// The interval at which the Raft group and the ring layout are reconciled with the membership.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
+/// The number of such rounds without a leader after which a warning is logged.
+const ROUNDS_WITHOUT_LEADER: usize = 10;
+/// The interval between attempts to open the master.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long another master may take to take the lead of one that leaves.
+/// How long a stopping leader waits for the transfer of leadership.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A node's part in the log, and the master that runs in it while it leads.
-pub(super) struct Leading {
+/// A node's Raft replica, and the master that it runs while it is the leader.
+pub(super) struct MasterRole {
     files: Sdfs,
     current: watch::Sender<Option<Arc<Master>>>,
     tasks: Vec<AbortOnDropHandle<()>>,
 }
 
-impl Leading {
-    /// Begins with the master, if the node leads already, as it does where there is no other.
+impl MasterRole {
+    /// Starts the role. If the node is already the leader, as a sole master is, also opens the
+    /// master.
     ///
     /// # Errors
     /// If the list of jobs cannot be read.
-    pub(super) async fn begin(
+    pub(super) async fn start(
         files: Sdfs,
         context: Context,
         gossip: Arc<Gossip>,
-        takes_up: bool,
+        resumes_jobs: bool,
     ) -> Result<Self> {
         let current = watch::Sender::new(None);
-        let mut led = files.lead().borrow().own_term;
-        if let Some(term) = led {
-            match open(&context, term, takes_up).await {
-                // Its files may be on nodes that join once this one serves.
-                Err(error) if takes_up && error.kind() == ErrorKind::Retry => led = None,
+        let mut open_term = files.lead().borrow().own_term;
+        if let Some(term) = open_term {
+            match open(&context, term, resumes_jobs).await {
+                // The master's files may be on nodes that can join only once this one serves.
+                Err(error) if resumes_jobs && error.kind() == ErrorKind::Retry => open_term = None,
                 opened => {
                     current.send_replace(Some(opened?));
                     gossip.leads(term);
                 }
             }
         }
-        let follow = follow(files.clone(), context.clone(), gossip, takes_up, current.clone(), led);
+        let follow_leadership = follow_leadership(
+            files.clone(),
+            context.clone(),
+            gossip,
+            resumes_jobs,
+            current.clone(),
+            open_term,
+        );
         let tasks = vec![
-            tokio::spawn(follow),
-            tokio::spawn(tend(files.clone(), context, current.subscribe())),
+            tokio::spawn(follow_leadership),
+            tokio::spawn(reconcile(files.clone(), context, current.subscribe())),
         ];
         let tasks = tasks.into_iter().map(AbortOnDropHandle::new).collect();
         Ok(Self { files, current, tasks })
     }
 
-    /// Returns the master that runs here, now and after each change.
-    pub(super) fn current(&self) -> master::Current {
+    /// Returns a receiver of this node's master, which is `None` unless the node is the leader.
+    pub(super) fn current(&self) -> Current {
         self.current.subscribe()
     }
 
-    /// Lets another master lead and adopt what was submitted. Stops all other jobs.
+    /// Transfers leadership, so that another master adopts the submitted jobs. Cancels all other
+    /// jobs.
     pub(super) async fn stop(mut self, context: &Context) {
         let master = self.current.borrow().clone();
         let mut lead = self.files.lead();
@@ -82,7 +91,7 @@ impl Leading {
             }
             master.cancel_jobs().await;
         }
-        // Whoever leads next is none of this node.
+        // This node must not open a master again.
         self.tasks.clear();
         if has_others && lead.borrow().own_term.is_some() {
             self.files.replica().hand_over().await;
@@ -95,46 +104,46 @@ impl Leading {
     }
 }
 
-async fn open(context: &Context, term: u64, takes_up: bool) -> Result<Arc<Master>> {
+async fn open(context: &Context, term: u64, resumes_jobs: bool) -> Result<Arc<Master>> {
     let master = Arc::new(Master::open(context.for_master()?, term).await?);
-    if takes_up {
+    if resumes_jobs {
         master.take_up_submitted();
     }
     Ok(master)
 }
 
-/// Opens a master whenever the node begins to lead, and lets it go when it does not any more.
-async fn follow(
+/// Opens a master when the node becomes the leader, and resigns it when the node steps down.
+async fn follow_leadership(
     files: Sdfs,
     context: Context,
     gossip: Arc<Gossip>,
-    takes_up: bool,
+    resumes_jobs: bool,
     current: watch::Sender<Option<Arc<Master>>>,
-    mut led: Option<u64>,
+    mut open_term: Option<u64>,
 ) {
     let mut lead = files.lead();
     loop {
         let term = lead.borrow_and_update().own_term;
-        if led.is_some() && term != led {
+        if open_term.is_some() && term != open_term {
             gossip.leads(0);
             if let Some(master) = current.send_replace(None) {
                 tracing::info!("another master leads");
                 master.resign();
             }
-            led = None;
+            open_term = None;
         }
-        let Some(term) = term.filter(|_| led.is_none()) else {
+        let Some(term) = term.filter(|_| open_term.is_none()) else {
             if lead.changed().await.is_err() {
                 return;
             }
             continue;
         };
-        match open(&context, term, takes_up).await {
+        match open(&context, term, resumes_jobs).await {
             Ok(master) => {
                 tracing::info!(term, "this master leads");
                 current.send_replace(Some(master));
                 gossip.leads(term);
-                led = Some(term);
+                open_term = Some(term);
             }
             Err(error) => {
                 let cause = std::error::Error::source(&error).map(ToString::to_string);
@@ -145,11 +154,12 @@ async fn follow(
     }
 }
 
-/// Has those masters decide that are there, and those nodes have chunks.
-async fn tend(files: Sdfs, context: Context, current: master::Current) {
+/// Reconciles the Raft group with the masters that are alive, and the ring layout with the nodes
+/// that are alive.
+async fn reconcile(files: Sdfs, context: Context, current: Current) {
     let (mut without_leader, mut watch) = (0, Watch::default());
     loop {
-        context.clock.sleep(TEND_INTERVAL).await;
+        context.clock.sleep(RECONCILE_INTERVAL).await;
         let members = context.members.members().into_iter();
         let alive = members.filter(|(_, health)| *health == Health::Alive);
         let alive: Vec<Member> = alive.map(|(member, _)| member).collect();
@@ -158,9 +168,9 @@ async fn tend(files: Sdfs, context: Context, current: master::Current) {
         present.retain(|node| !files.chunks().layout().epoch.is_leaving(*node));
         let lead = files.lead().borrow().clone();
         without_leader = if lead.leader.is_none() { without_leader + 1 } else { 0 };
-        if without_leader == LOOKS_WITHOUT_LEADER {
+        if without_leader == ROUNDS_WITHOUT_LEADER {
             let error = files.name_the_missing(FsError::NotLeading);
-            tracing::warn!(%error, "no master leads: most of those that vote have to be there");
+            tracing::warn!(%error, "no master leads: a quorum of the voters must be reachable");
         }
         if lead.voters.len() > 1 {
             let files = files.clone();
@@ -176,8 +186,9 @@ async fn tend(files: Sdfs, context: Context, current: master::Current) {
             let disks = alive.iter().map(|member| (member.uuid, disk(member))).collect();
             let master = current.borrow().clone();
             let listed = master.map_or_else(|| context.members.list(), |master| master.members());
-            let left = those(&listed, |member| member.state == "left");
-            let maintained = those(&listed, |member| member.admin_state == "maintenance");
+            let left = uuids_of(&listed, |member| member.state() == Some(MemberState::Left));
+            let maintained =
+                uuids_of(&listed, |member| member.admin_state() == Some(AdminState::Maintenance));
             files.tend_epoch(&mut watch, &disks, &left, &maintained).await;
         } else {
             watch = Watch::default();
@@ -185,6 +196,9 @@ async fn tend(files: Sdfs, context: Context, current: master::Current) {
     }
 }
 
-fn those(members: &[MemberStatus], are: impl Fn(&&MemberStatus) -> bool) -> BTreeSet<Uuid> {
-    members.iter().filter(are).filter_map(|member| member.uuid.parse().ok()).collect()
+fn uuids_of(
+    members: &[MemberStatus],
+    predicate: impl Fn(&&MemberStatus) -> bool,
+) -> BTreeSet<Uuid> {
+    members.iter().filter(predicate).filter_map(|member| member.uuid.parse().ok()).collect()
 }

@@ -1,4 +1,4 @@
-//! What a node has of the cluster's files.
+//! Opens a node's part of SDFS, and manages a master's place in the Raft group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +14,23 @@ use rainstorm_sdfs::{Chunks, FsError, RemoteStore, RoutedStore, Sdfs, SdfsStore,
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::original;
+use super::copy_detection;
+use crate::config::Config;
 use crate::context::Context;
-use crate::{Config, StartError};
+use crate::error::StartError;
 
-/// Time between two looks whether a node's former ids are still among the masters.
-const RETIRE_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval between checks whether a node is still in the Raft group.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Reads the log of a master, or begins one and with it a cluster. Blocks on the disk.
-pub(super) fn read_log(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
+/// Opens a master's Raft log, or creates it and founds a cluster. Blocks on the disk.
+pub(super) fn open_raft_log(
+    data: &mut DataDirectory,
+    config: &Config,
+) -> Result<StoredLog, StartError> {
     let log = read_or_renew(data, config)?;
-    if original::is_copy(data.path(), log.directory()) {
-        // One that neither votes with others nor runs the original's jobs a second time does no harm.
+    if copy_detection::is_copy(data.path(), log.directory()) {
+        // A copy is harmless if it neither votes with other masters nor runs the original's jobs
+        // again.
         let is_harmless = log.is_only_of(data.identity().node_id) && !config.takes_up;
         return if is_harmless {
             Ok(log)
@@ -33,14 +38,17 @@ pub(super) fn read_log(data: &mut DataDirectory, config: &Config) -> Result<Stor
             Err(StartError::Copied(data.path().display().to_string()))
         };
     }
-    if let Err(error) = original::mark(log.directory()).and_then(|()| original::mark(data.path())) {
-        tracing::warn!(%error, "copies of the data directory may not be told from it");
+    if let Err(error) =
+        copy_detection::mark(log.directory()).and_then(|()| copy_detection::mark(data.path()))
+    {
+        tracing::warn!(%error, "cannot mark the data directory; copies of it may go undetected");
     }
     Ok(log)
 }
 
-/// A master whose log is damaged or gone has forgotten what it voted for and what it acknowledged, so it must never
-/// vote as itself again. It becomes a new node, which takes a snapshot from the others.
+/// A master whose log is damaged or gone has forgotten what it voted for and what it acknowledged,
+/// so it must never vote as itself again. It becomes a new node, which takes a snapshot from the
+/// others.
 fn read_or_renew(data: &mut DataDirectory, config: &Config) -> Result<StoredLog, StartError> {
     let files = fs::Config::of(data, Arc::clone(&config.clock));
     if data.identity().cluster_id.is_none() {
@@ -56,14 +64,14 @@ fn read_or_renew(data: &mut DataDirectory, config: &Config) -> Result<StoredLog,
     }
     tracing::warn!(
         error = %damage,
-        "this master is a new node from now on, and votes once it has the log of the others"
+        "this master is a new node from now on, and will vote once it has copied the Raft log"
     );
     StoredLog::set_aside(&files)?;
     data.renew_node()?;
     Ok(StoredLog::open_or_join(&files)?)
 }
 
-/// Opens the log of a directory that is of no cluster yet.
+/// Opens the log of a data directory that belongs to no cluster yet.
 fn first_log(
     data: &mut DataDirectory,
     files: &fs::Config,
@@ -81,8 +89,13 @@ fn first_log(
     Ok(log)
 }
 
-/// Makes a directory that of a new cluster's only master. The log comes first: of a cluster, a master without one has
-/// lost it.
+/// Founds a cluster whose only master is the owner of this data directory.
+///
+/// The log is created first, because a master that belongs to a cluster but has no log is assumed
+/// to have lost it.
+///
+/// # Errors
+/// If the directory cannot be written, or contains the log of another master.
 pub fn found_cluster(
     data: &mut DataDirectory,
     files: &fs::Config,
@@ -93,34 +106,35 @@ pub fn found_cluster(
             let text = "has the log of another master; see `rainstorm masters recover`";
             return Err(FsError::Invalid(format!("{} {text}", data.path().display())).into());
         }
-        // It was to join a cluster, and never did.
+        // The log was created for a join that never completed.
         log.force(files.node, 0)?;
     }
     data.found_cluster()?;
     Ok(log)
 }
 
-/// Has the ids taken out of the log that a master had before, once it is in there with its new one.
-pub(super) async fn retire(former: Vec<Uuid>, files: Sdfs, context: Context) {
+/// Removes a master's former ids from the Raft group, once its new id has been added.
+pub(super) async fn remove_former_ids(former: Vec<Uuid>, files: Sdfs, context: Context) {
     let is_master = |node| {
         let lead = files.lead().borrow().clone();
         lead.voters.contains(&node) || lead.learners.contains(&node)
     };
     for node in former {
         while !is_master(files.node()) {
-            context.clock.sleep(RETIRE_INTERVAL).await;
+            context.clock.sleep(POLL_INTERVAL).await;
         }
         while is_master(node) {
             let mut leader = MastersClient::new(context.leader.get().1);
-            // The log tells whether it was done.
+            // The loop condition shows whether this succeeded.
             let _ = leader.remove(RemoveRequest { node: wire::bytes(node) }).await;
-            context.clock.sleep(RETIRE_INTERVAL).await;
+            context.clock.sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Has this master taken out of the log, by another one: it hears nothing of that itself.
-pub(super) async fn resign(files: &Sdfs, context: &Context) {
+/// Has another master remove this one from the Raft group. It polls the leader, because a removed
+/// master receives no more entries.
+pub(super) async fn leave_raft_group(files: &Sdfs, context: &Context) {
     let node = wire::bytes(files.node());
     loop {
         let mut leader = MastersClient::new(context.leader.get().1);
@@ -130,15 +144,15 @@ pub(super) async fn resign(files: &Sdfs, context: &Context) {
             if reply.get_ref().masters.iter().all(|master| master.node != node) {
                 return;
             }
-            // The next look tells whether it was done.
+            // The next poll shows whether this succeeded.
             let _ = leader.remove(RemoveRequest { node: node.clone() }).await;
         }
-        context.clock.sleep(RETIRE_INTERVAL).await;
+        context.clock.sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Opens what a node has of the cluster's files: all records where it is a master, and chunks in any case. The
-/// handle keeps these in order.
+/// Opens the chunk store and, on a master, the file metadata. On other nodes, the returned task
+/// repairs and collects chunks.
 pub(super) async fn open_files(
     log: Option<StoredLog>,
     config: fs::Config,
@@ -149,11 +163,11 @@ pub(super) async fn open_files(
         let chunks = files.chunks().clone();
         return Ok((Some(files), chunks, None));
     }
-    let (chunks, tidying) = Chunks::start(config, leader.clone()).await?;
-    Ok((None, chunks, Some(tidying)))
+    let (chunks, repair_task) = Chunks::start(config, leader.clone()).await?;
+    Ok((None, chunks, Some(repair_task)))
 }
 
-/// Returns the cluster's files, as a node with these of its own uses them.
+/// Returns SDFS as an object store. A master uses its own metadata while it is the leader.
 pub(super) fn store(own: Option<&Sdfs>, leader: &Route, chunks: &Chunks) -> Arc<dyn ObjectStore> {
     let remote = RemoteStore::new(leader.clone()).fetching(chunks);
     match own {

@@ -1,0 +1,95 @@
+//! The configuration of a node.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_base::time::{ClockRef, SystemClock};
+use rainstorm_logs::LogFiles;
+use rainstorm_net::key::ClusterKey;
+
+/// The configuration of a node.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// The data directory. Only one process can use it at a time.
+    pub data: PathBuf,
+    /// The node's name, unique in the cluster. The default is derived from its address.
+    pub name: Option<String>,
+    /// The address to listen on. Port 0 selects a free port.
+    pub listen: SocketAddr,
+    /// An additional address for metrics and health checks, which does not require the cluster key.
+    pub metrics_listen: Option<SocketAddr>,
+    /// The `HOST:PORT` at which other nodes reach this one, if it differs from `listen`.
+    pub advertise: Option<String>,
+    /// The node's failure domain, such as a rack.
+    pub zone: Option<String>,
+    /// The node's share of the chunks relative to other nodes. The default is 1; with 0 it owns
+    /// none.
+    pub weight: u8,
+    /// The cluster key. Without one, the node should be reachable only from this machine.
+    pub key: Option<ClusterKey>,
+    /// Whether the node is a master. The masters store the file metadata and elect a leader.
+    pub master: bool,
+    /// Whether the node, when it becomes the leader, resumes the submitted scripts that had not
+    /// ended.
+    pub takes_up: bool,
+    /// The `HOST:PORT` of seed nodes, one of which must answer. A master without seeds rejoins the
+    /// cluster of its data directory, or founds a new one.
+    pub join: Vec<String>,
+    /// The number of tasks of one stage that the node runs at a time, at least 1. With `None` it is
+    /// not a worker.
+    pub slots: Option<usize>,
+    /// Whether a query may read the standard input of this process.
+    pub standard_input: bool,
+    /// The log files to follow, and log retention.
+    pub logs: LogConfig,
+    /// The clock, which is the system clock except in tests.
+    pub clock: ClockRef,
+}
+
+impl Config {
+    /// Returns the configuration of a master that founds its own cluster, has no key and runs no
+    /// tasks.
+    #[must_use]
+    pub fn new(data: PathBuf, listen: SocketAddr) -> Self {
+        Self {
+            data,
+            name: None,
+            listen,
+            metrics_listen: None,
+            advertise: None,
+            zone: None,
+            weight: 1,
+            key: None,
+            master: true,
+            takes_up: false,
+            join: Vec::new(),
+            slots: None,
+            standard_input: false,
+            logs: LogConfig::default(),
+            clock: Arc::new(SystemClock),
+        }
+    }
+}
+
+/// The log files that a node follows, and its log retention.
+#[derive(Debug, Clone)]
+pub struct LogConfig {
+    /// The log files of other services to follow.
+    pub files: Vec<LogFiles>,
+    /// How long lines are retained; 7 days by default. In the SDFS archive, the shortest time of
+    /// all nodes applies.
+    pub kept_time: Duration,
+    /// The limit for compressed logs on the node's disk, and separately in the archive; 1 GiB by
+    /// default. The oldest lines are deleted first.
+    pub kept_bytes: u64,
+}
+
+impl Default for LogConfig {
+    fn default() -> Self {
+        let rainstorm_logs::Config { kept_bytes, kept_time, .. } =
+            rainstorm_logs::Config::default();
+        Self { files: Vec::new(), kept_time, kept_bytes }
+    }
+}

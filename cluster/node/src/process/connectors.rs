@@ -1,0 +1,45 @@
+//! Builds the contexts that a node hands to its master and its worker.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use object_store::ObjectStore;
+use rainstorm_engine::Result;
+use rainstorm_engine::connector::ConnectorContext;
+use rainstorm_engine::storage::{LocalStore, Storage};
+
+use crate::context::Context;
+use crate::monitor::ClusterTables;
+
+impl Context {
+    /// Returns the context of connectors: the stores for `sdfs://` and `file://`, the system tables
+    /// and the clock.
+    ///
+    /// # Errors
+    /// `Io` if this machine's root directory cannot be opened.
+    pub(super) fn connectors(&self) -> Result<ConnectorContext> {
+        let local: Arc<dyn ObjectStore> = Arc::new(LocalStore::open(Path::new("/"))?);
+        let files = Arc::clone(&self.files);
+        let storage = Storage::new([("sdfs".to_owned(), files), ("file".to_owned(), local)]);
+        let storage = if self.standard_input { storage.with_standard_input() } else { storage };
+        let storage = storage.with_system(Arc::new(ClusterTables(self.clone())));
+        Ok(ConnectorContext { storage, clock: Arc::clone(&self.clock) })
+    }
+
+    /// Returns the part of the context that a master uses.
+    ///
+    /// # Errors
+    /// As [`connectors`](Self::connectors).
+    pub(super) fn for_master(&self) -> Result<rainstorm_master::context::Context> {
+        Ok(rainstorm_master::context::Context {
+            address: self.address.clone(),
+            writer: self.writer(),
+            caller: self.caller.clone(),
+            members: Arc::clone(&self.members),
+            clock: Arc::clone(&self.clock),
+            files: Arc::clone(&self.files),
+            records: self.records.clone(),
+            connectors: self.connectors()?,
+        })
+    }
+}
