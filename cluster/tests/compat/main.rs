@@ -11,7 +11,7 @@ mod pins;
 mod protocol;
 
 /// The public Rust paths of 0.1.0 still compile.
-#[allow(unused_imports, reason = "the imports are the test")]
+#[allow(unused_imports, deprecated, reason = "the imports are the test")]
 mod rust_paths_of_0_1_0 {
     include!("../../../tests/compat/1dead9b/interface/rust_paths.rs");
 }

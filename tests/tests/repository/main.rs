@@ -1,4 +1,6 @@
-//! The rules of the house that a program can check.
+//! Checks the layout and style rules of the repository.
+
+mod imports;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -101,7 +103,7 @@ fn functions_are_short() {
 fn files_are_short() {
     let long = sources()
         .into_iter()
-        .filter(|(path, _)| path.file_name().is_none_or(|name| name != "tests.rs"))
+        .filter(|(path, _)| !path.ends_with("tests.rs") && !path.ends_with("tests/mod.rs"))
         .map(|(path, text)| (path, without_tests(&text).lines().count()))
         .filter(|(_, lines)| *lines > FILE_LINES)
         .map(|(path, lines)| format!("{}: {lines} lines without tests", path.display()))
@@ -110,94 +112,21 @@ fn files_are_short() {
 }
 
 #[test]
-fn dependencies_point_one_way() {
-    let allowed: [(&str, &[&str]); 4] = [
-        ("engine", &[]),
-        ("proto", &[]),
-        ("planner", &["engine"]),
-        ("cluster", &["engine", "planner", "proto"]),
-    ];
+fn module_and_test_files_follow_one_convention() {
     let mut complaints = Vec::new();
-    for (package, allowed) in allowed {
-        let manifest = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("text");
-        for other in ["engine", "planner", "proto", "cluster", "tests"] {
-            let depends = manifest.contains(&format!("\nrainstorm-{other}"));
-            if depends && !allowed.contains(&other) {
-                complaints.push(format!("{package} depends on {other}"));
-            }
+    for (path, _) in sources() {
+        if path.with_extension("").is_dir() {
+            complaints.push(format!("{}: a module with children is NAME/mod.rs", path.display()));
+        }
+        if path.to_string_lossy().ends_with("_tests.rs") {
+            complaints.push(format!("{}: use tests.rs or tests/TOPIC.rs", path.display()));
         }
     }
     no_complaints(&complaints);
 }
 
-/// The planner's modules, each after those that it uses.
-const PLANNER_MODULES: &[&str] = &[
-    "error",
-    "settings",
-    "types",
-    "interval",
-    "options",
-    "visit",
-    "statement",
-    "hint",
-    "parse",
-    "catalog",
-    "session",
-    "script",
-    "analysis",
-    "table_options",
-    "stream",
-    "resolve",
-    "walk",
-    "bind",
-    "coerce",
-    "rewrite",
-    "explain",
-    "lower",
-    "diagnose",
-    "expression",
-    "query",
-    "define",
-    "show",
-    "restore",
-    "planner",
-];
-
 #[test]
-fn modules_of_the_planner_use_those_before_them() {
-    let folder = root().join("planner/src");
-    let place = |name: &str| PLANNER_MODULES.iter().position(|known| *known == name);
-    let mut complaints = Vec::new();
-    let mut paths = Vec::new();
-    files_under(&folder, "rs", &mut paths);
-    for path in paths.iter().filter(|path| !path.ends_with("lib.rs") && !is_of_tests(path)) {
-        let inside = path.strip_prefix(&folder).expect("a file of the folder");
-        let module = inside.iter().next().and_then(|first| first.to_str()).unwrap_or_default();
-        let module = module.trim_end_matches(".rs");
-        let Some(own) = place(module) else {
-            complaints.push(format!("{module} has no place among the planner's modules"));
-            continue;
-        };
-        let text = fs::read_to_string(path).expect("text");
-        let lines =
-            without_tests(&text).lines().filter(|line| !line.trim_start().starts_with("//"));
-        for used in lines.flat_map(|line| line.split("crate::").skip(1)) {
-            let end = used.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(used.len());
-            if place(&used[..end]).is_none_or(|used| used > own) {
-                complaints.push(format!("{}: {module} uses {}", path.display(), &used[..end]));
-            }
-        }
-    }
-    no_complaints(&complaints);
-}
-
-fn is_of_tests(path: &Path) -> bool {
-    let name = path.file_stem().and_then(|name| name.to_str()).unwrap_or_default();
-    name == "tests" || name.ends_with("_tests")
-}
-
-#[test]
-fn only_the_wire_knows_grpc() {
+fn the_engine_and_planner_do_not_use_grpc() {
     let mut complaints = Vec::new();
     for (path, text) in sources() {
         let inside = ["engine", "planner"].iter().any(|name| path.starts_with(root().join(name)));
@@ -210,7 +139,7 @@ fn only_the_wire_knows_grpc() {
 }
 
 #[test]
-fn rooms_have_names_that_say_something() {
+fn no_module_has_a_vague_name() {
     let vague = ["utils", "common", "helpers", "misc", "util", "helper"];
     let found = sources()
         .into_iter()
@@ -226,7 +155,7 @@ fn rooms_have_names_that_say_something() {
 }
 
 #[test]
-fn nothing_is_left_for_later() {
+fn there_are_no_placeholders_ignored_tests_or_sleeps() {
     // Written apart so that this file does not find itself.
     let marks = ["to\x64o!(", "unimple\x6dented!(", "db\x67!(", "#[ig\x6eore", "thread::sl\x65ep"];
     let mut complaints = Vec::new();

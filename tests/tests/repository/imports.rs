@@ -1,0 +1,182 @@
+//! Dependencies point one way: between crates, and between the modules of each crate.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::{files_under, no_complaints, root, without_tests};
+
+/// The directories of all crates. A crate may depend only on those before it.
+const CRATES: [&str; 16] = [
+    "proto",
+    "cluster/base",
+    "cluster/net",
+    "cluster/raft",
+    "cluster/membership",
+    "cluster/sdfs",
+    "cluster/logs",
+    "engine",
+    "planner",
+    "cluster/jobs",
+    "cluster/worker",
+    "cluster/master",
+    "cluster/sql",
+    "cluster/node",
+    "cluster",
+    "tests",
+];
+
+/// For each module, the sibling modules that it uses.
+type Imports = BTreeMap<String, BTreeSet<String>>;
+
+fn manifest(directory: &str) -> String {
+    fs::read_to_string(root().join(directory).join("Cargo.toml")).expect("a manifest")
+}
+
+fn depends_on(directory: &str, package: &str) -> bool {
+    manifest(directory).lines().any(|line| line.split(['.', ' ']).next() == Some(package))
+}
+
+#[test]
+fn every_crate_has_a_place_in_the_order() {
+    let mut manifests = Vec::new();
+    files_under(&root(), "toml", &mut manifests);
+    manifests.retain(|path| path.ends_with("Cargo.toml") && *path != root().join("Cargo.toml"));
+    let listed = CRATES.map(|directory| root().join(directory).join("Cargo.toml"));
+    assert_eq!(BTreeSet::from_iter(manifests), BTreeSet::from(listed));
+}
+
+#[test]
+fn crates_depend_only_on_earlier_crates() {
+    let mut complaints = Vec::new();
+    for (position, directory) in CRATES.iter().enumerate() {
+        for later in &CRATES[position..] {
+            let name = later.rsplit('/').next().unwrap_or(later);
+            if depends_on(directory, &format!("rainstorm-{name}")) {
+                complaints.push(format!("{directory} depends on {later}"));
+            }
+        }
+    }
+    no_complaints(&complaints);
+}
+
+#[test]
+fn crates_below_the_engine_do_not_link_the_query_stack() {
+    for directory in CRATES.into_iter().take_while(|directory| *directory != "engine") {
+        let manifest = manifest(directory);
+        for package in ["arrow", "datafusion", "parquet", "sqlparser"] {
+            assert!(!manifest.contains(&format!("\n{package}")), "{directory} uses {package}");
+        }
+    }
+}
+
+#[test]
+fn the_modules_of_each_crate_form_no_cycle() {
+    let roots = CRATES.map(|directory| (root().join(directory).join("src"), "crate::"));
+    let cli = (root().join("cluster/src/cli"), "crate::cli::");
+    let mut complaints = Vec::new();
+    for (folder, prefix) in roots.into_iter().chain([cli]) {
+        let cycle = on_cycles(imports(&folder, prefix));
+        if !cycle.is_empty() {
+            complaints.push(format!("{}: {cycle:?}", folder.display()));
+        }
+    }
+    no_complaints(&complaints);
+}
+
+#[test]
+fn imports_and_cycles_are_recognised() {
+    let code = "use crate::{a::X, b::{self, Y}, Z};\nuse crate::c::d;\nfn f() { crate::e::g() }";
+    assert_eq!(names_after(code, "crate::"), ["a", "b", "Z", "c", "e"]);
+    let edges = [("a", "b"), ("b", "c"), ("c", "b"), ("d", "a")];
+    let imports = edges.map(|(from, to)| (from.to_owned(), BTreeSet::from([to.to_owned()])));
+    assert_eq!(on_cycles(imports.into()).into_keys().collect::<Vec<_>>(), ["b", "c"]);
+}
+
+/// Collects the imports among the modules directly under `folder`, whose path is `prefix`.
+///
+/// Test code is left out, and so is `compat`, which old locations re-export from.
+fn imports(folder: &Path, prefix: &str) -> Imports {
+    let mut paths = Vec::new();
+    files_under(folder, "rs", &mut paths);
+    let (parents, children): (Vec<PathBuf>, _) = paths
+        .into_iter()
+        .partition(|path| ["lib.rs", "mod.rs"].iter().any(|name| *path == folder.join(name)));
+    let reexports = reexports(&code(&parents[0]));
+    let mut imports = Imports::new();
+    for path in &children {
+        let relative = path.strip_prefix(folder).expect("a file of the folder").with_extension("");
+        let mut segments: Vec<_> = relative.iter().filter_map(|it| it.to_str()).collect();
+        segments.retain(|segment| *segment != "mod");
+        if segments.iter().any(|segment| ["tests", "testing", "compat"].contains(segment)) {
+            continue;
+        }
+        let (code, upwards) = (code(path), format!(" {}", "super::".repeat(segments.len())));
+        let names = [names_after(&code, prefix), names_after(&code, &upwards)].concat();
+        let used = names.into_iter().map(|name| reexports.get(name).map_or(name, String::as_str));
+        let used = used.filter(|name| *name != segments[0]).map(str::to_owned);
+        imports.entry(segments[0].to_owned()).or_default().extend(used);
+    }
+    imports
+}
+
+/// Returns a file without comments and unit tests.
+fn code(path: &Path) -> String {
+    let text = fs::read_to_string(path).expect("text");
+    let lines = without_tests(&text).lines().filter(|line| !line.trim_start().starts_with("//"));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Maps each name that a parent module imports to the module that it comes from.
+fn reexports(code: &str) -> BTreeMap<String, String> {
+    let mut modules = BTreeMap::new();
+    for (_, tree) in code.split(';').filter_map(|statement| statement.split_once("use ")) {
+        let words = tree.split(|c| !is_in_name(c));
+        let mut words = words.filter(|word| !["", "self", "crate"].contains(word));
+        let module = words.next().unwrap_or_default();
+        let items = words.filter(|word| !code.contains(&format!("mod {word};")));
+        modules.extend(items.map(|item| (item.to_owned(), module.to_owned())));
+    }
+    modules
+}
+
+fn is_in_name(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+/// Returns the path segments that directly follow `prefix`, also within braces.
+fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
+    let first_name = |text: &'a str| text.trim_start().split(|c| !is_in_name(c)).next();
+    let mut names = Vec::new();
+    for rest in code.split(prefix).skip(1) {
+        if !rest.starts_with('{') {
+            names.extend(first_name(rest));
+            continue;
+        }
+        let mut depth = 0;
+        for (index, character) in rest.char_indices() {
+            depth += i32::from(character == '{') - i32::from(character == '}');
+            match (depth, character) {
+                (0, _) => break,
+                (1, '{' | ',') => names.extend(first_name(&rest[index + 1..])),
+                _ => {}
+            }
+        }
+    }
+    names
+}
+
+/// Removes modules that use no other module, or that no other module uses, until only cycles are
+/// left.
+fn on_cycles(mut imports: Imports) -> Imports {
+    loop {
+        let before = imports.clone();
+        imports.retain(|module, used| {
+            used.retain(|used| before.contains_key(used));
+            !used.is_empty() && before.values().any(|used| used.contains(module))
+        });
+        if imports == before {
+            return imports;
+        }
+    }
+}
