@@ -1,4 +1,4 @@
-//! Why the program does not succeed.
+//! The error type of commands, and the exit status of each error.
 
 use std::error::Error;
 use std::io;
@@ -13,27 +13,28 @@ use super::execute::complain;
 
 pub(crate) type Result<T, E = CliError> = std::result::Result<T, E>;
 
-/// Why a command ended without success.
+/// The reason why a command did not succeed.
 #[derive(Debug)]
 pub(crate) enum CliError {
-    /// To be told, with causes.
+    /// An error that has not been printed yet. Exit status 1.
     Failed { message: String, causes: Vec<String> },
-    /// Told already.
+    /// An error that has already been printed. Exit status 1.
     Reported,
-    /// What was shown is not all that there is. Told already.
+    /// The output may be incomplete, and a warning has been printed. Exit status 2.
     Incomplete,
-    /// The user pressed Ctrl-C.
+    /// The user pressed Ctrl-C. Exit status 130.
     Interrupted,
-    /// Nobody reads standard output any more: nothing is wrong, and nothing is said.
+    /// The reader closed standard output. Nothing is printed. Exit status 141.
     OutputClosed,
 }
 
-/// Tells why a master does not answer any more, without the names of protocols.
+/// Describes why a call to a master failed, without transport jargon.
 pub(crate) fn why_lost(status: &Status) -> &str {
-    if breaks_off(status) { "its connection broke off" } else { status.message() }
+    if breaks_off(status) { "the connection was closed" } else { status.message() }
 }
 
-/// Tells whether a connection broke off before there was an answer.
+/// Returns whether the connection was closed before a reply arrived. Tonic reports this only in the
+/// text of the status.
 pub(crate) fn breaks_off(status: &Status) -> bool {
     let of_protocol =
         ["h2 protocol error", "transport error", "error reading a body", "operation was canceled"];
@@ -45,12 +46,12 @@ impl CliError {
         Self::Failed { message: message.into(), causes: Vec::new() }
     }
 
-    /// Tells an error with what was being done.
+    /// Wraps `error` in a message that says which operation failed.
     pub(crate) fn failed(context: impl Into<String>, error: &dyn Error) -> Self {
         Self::Failed { message: context.into(), causes: chain(error) }
     }
 
-    /// Tells an error that says itself what was being done.
+    /// Converts an error whose own message says which operation failed.
     pub(crate) fn from_error(error: &dyn Error) -> Self {
         let mut causes = chain(error);
         Self::Failed { message: causes.remove(0), causes }
@@ -61,10 +62,10 @@ impl CliError {
         Self::failed(context, &error)
     }
 
-    /// Tells what a master answered.
+    /// Converts the error status of a call to a master.
     pub(crate) fn status(status: &Status) -> Self {
         if let Some(trouble) = key_trouble(status) {
-            return Self::new(format!("the master does not answer: {trouble}"));
+            return Self::new(format!("cannot connect to the master: {trouble}"));
         }
         match status.code() {
             tonic::Code::Unavailable | tonic::Code::Unknown => {
@@ -74,7 +75,7 @@ impl CliError {
         }
     }
 
-    /// Tells the user and returns the exit status.
+    /// Prints the error, if necessary, and returns the exit status.
     pub(crate) fn report(&self) -> ExitCode {
         match self {
             Self::Failed { message, causes } => {
@@ -106,16 +107,16 @@ impl From<IdentityError> for CliError {
 }
 
 impl From<object_store::Error> for CliError {
-    /// Leaves out what `object_store` says around the store's own words.
+    /// Drops the wrapper that `object_store` puts around the store's own message.
     fn from(error: object_store::Error) -> Self {
         Self::from_error(error.source().unwrap_or(&error))
     }
 }
 
-/// What says less than the causes that follow it.
+/// Messages of the transport layer that add nothing to their causes.
 const OF_PROTOCOLS: [&str; 2] = ["transport error", "tcp connect error"];
 
-/// Returns an error and its causes, without repetitions.
+/// Returns the messages of an error and its causes, without duplicates.
 fn chain(error: &dyn Error) -> Vec<String> {
     let mut chain: Vec<String> = Vec::new();
     let mut next = Some(error);

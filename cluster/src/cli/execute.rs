@@ -1,4 +1,4 @@
-//! Runs statements on a master and shows what comes back.
+//! Executes statements on the leader and displays the events that it streams back.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -25,23 +25,23 @@ use super::progress::ProgressLine;
 use super::reach::Reached;
 use super::sql_errors;
 
-/// How statements ended.
+/// How the execution of statements ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// All are done.
+    /// All statements succeeded.
     Finished,
-    /// One failed; it has been shown why.
+    /// A statement failed, and its error has been printed.
     Failed,
-    /// Ctrl-C.
+    /// The user pressed Ctrl-C.
     Cancelled,
-    /// Nobody reads standard output any more.
+    /// The reader closed standard output.
     OutputClosed,
 }
 
-/// Where results and messages go.
+/// Displays the results, progress and messages of one request, and tracks its jobs.
 pub(crate) struct Screen {
     format: Format,
-    /// What errors call the text: its file, or `<sql>`.
+    /// The name of the SQL's source in error messages: a file name, or `<sql>`.
     name: String,
     /// Whether messages such as `CREATE TABLE` are shown.
     verbose: bool,
@@ -51,20 +51,20 @@ pub(crate) struct Screen {
     writer: Option<RowWriter>,
     /// The jobs that were started, in order.
     jobs: Vec<String>,
-    /// The last news of each.
+    /// The latest progress report of each job.
     news: Vec<Progress>,
-    /// Those of them that can go on from their checkpoints.
+    /// The started jobs that can resume from a checkpoint.
     restorable: Vec<Restorable>,
-    /// The command with which they do.
+    /// The command line that resumes them.
     go_on_with: Option<String>,
 }
 
-/// A job that can go on from its checkpoints.
+/// A job that can resume from a checkpoint.
 struct Restorable {
     job: String,
-    /// Whether it ends by itself.
+    /// Whether its input is bounded.
     ends: bool,
-    /// The checkpoint that is kept while it has none of its own; 0: none.
+    /// The checkpoint of an earlier run, which is retained until this run commits one; 0 if none.
     kept_epoch: u64,
 }
 
@@ -86,22 +86,22 @@ impl Screen {
         }
     }
 
-    /// Writes results there, as records where these are asked for.
+    /// Sets the destination of results and the expanded display mode.
     pub(crate) fn with(self, out: Out, records: Records) -> Self {
         Self { records, out, ..self }
     }
 
-    /// Returns where results went.
+    /// Returns the destination of results, for the next request.
     pub(crate) fn into_out(self) -> Out {
         self.out
     }
 
-    /// Sets the command that goes on where jobs were stopped.
+    /// Sets the command line that is suggested for resuming interrupted jobs.
     pub(crate) fn go_on_with(&mut self, command: String) {
         self.go_on_with = Some(command);
     }
 
-    /// Takes note of checkpoints that came after the last news.
+    /// Records checkpoints that were committed after the last progress report.
     fn note_checkpoints(&mut self, jobs: &[Job]) {
         for Job { id, epoch, .. } in jobs.iter().filter(|job| job.epoch > 0) {
             let news = self.news.iter_mut().filter(|news| news.job_id == *id);
@@ -112,7 +112,7 @@ impl Screen {
         }
     }
 
-    /// Tells how to go on with what did not finish, where a checkpoint of it is kept.
+    /// Returns a hint on how to resume the unfinished jobs that have a checkpoint.
     fn way_on(&self) -> String {
         let Some(command) = &self.go_on_with else { return String::new() };
         let kept = self.restorable.iter().filter_map(|Restorable { job, ends, kept_epoch }| {
@@ -122,19 +122,20 @@ impl Screen {
             (epoch > 0).then_some((epoch, job, *ends))
         });
         let kept: Vec<_> = kept.collect();
-        // Of jobs that end, the one that was interrupted is the last; others run side by side.
+        // Bounded jobs run in sequence, so only the last was interrupted. Unbounded jobs run
+        // concurrently.
         let last = kept.last().map(|(_, job, _)| *job);
         let goes_on = |(_, job, ends): &&(u64, &String, bool)| !ends || Some(*job) == last;
         match kept.iter().filter(goes_on).collect::<Vec<_>>().as_slice() {
             [] => String::new(),
-            [(epoch, ..)] => format!("go on from checkpoint {epoch} with: {command}\n"),
+            [(epoch, ..)] => format!("resume from checkpoint {epoch} with: {command}\n"),
             several => {
                 let checkpoints = several
                     .iter()
                     .map(|(epoch, job, _)| format!("{epoch} of {job}"))
                     .collect::<Vec<_>>()
                     .join(", ");
-                format!("go on from checkpoints {checkpoints} with: {command}\n")
+                format!("resume from checkpoints {checkpoints} with: {command}\n")
             }
         }
     }
@@ -144,12 +145,12 @@ impl Screen {
         &self.jobs
     }
 
-    /// Returns the last news of each job that there was any of.
+    /// Returns the latest progress report of each job that has sent one.
     pub(crate) fn news(&self) -> &[Progress] {
         &self.news
     }
 
-    /// Tells which rows the jobs have left out.
+    /// Returns warnings and notes about the rows that the jobs dropped.
     fn losses(&self) -> String {
         let tell = |level: &str, of: fn(&Progress) -> u64, one: &str, many: &str| match self
             .news
@@ -171,21 +172,16 @@ impl Screen {
             tell(
                 "warning",
                 |it| it.unmatched_retractions,
-                "retraction had no row to take back",
-                "retractions had no rows to take back",
+                "retraction matched no row",
+                "retractions matched no row",
             ),
             tell(
                 "warning",
                 |it| it.crowded_keys,
-                "key had several rows, of which the last one stands",
-                "keys had several rows, of which the last ones stand",
+                "key had several rows; the last row was kept",
+                "keys had several rows; the last row of each was kept",
             ),
-            tell(
-                "note",
-                |it| it.late_rows,
-                "row came too late and was dropped",
-                "rows came too late and were dropped",
-            ),
+            tell("note", |it| it.late_rows, "late row was dropped", "late rows were dropped"),
             tell(
                 "note",
                 |it| it.untimed_rows,
@@ -204,7 +200,7 @@ impl Screen {
 }
 
 impl Outcome {
-    /// Returns success or why there is none.
+    /// Converts the outcome to a command's result.
     pub(crate) fn into_result(self) -> Result<(), CliError> {
         match self {
             Self::Finished => Ok(()),
@@ -271,7 +267,7 @@ pub(crate) async fn execute(
     }
 }
 
-/// Returns all jobs as they are once these have stopped. One that cannot be cancelled has ended already.
+/// Cancels `jobs`, then lists all jobs. A job that cannot be cancelled has already ended.
 async fn cancel_jobs(client: &mut ClientClient<Connection>, jobs: &[String]) -> Vec<Job> {
     for job_id in jobs {
         let _ = client.cancel_job(CancelJobRequest { job_id: job_id.clone() }).await;
@@ -296,7 +292,7 @@ async fn follow(
                 screen.show_gathered()?;
                 continue;
             }
-            // Rows by which a table is laid out are shown when others are late.
+            // Buffered rows are printed if no further event arrives in time.
             Some(patience) => {
                 let next = tokio::time::timeout(patience, events.message()).await;
                 let Ok(next) = next else {
@@ -310,14 +306,17 @@ async fn follow(
         let event = match next {
             Ok(Some(ExecuteEvent { event: Some(event) })) => event,
             Ok(Some(ExecuteEvent { event: None })) => continue,
-            Ok(None) => return Err(io::Error::other("the master ended the answer early")),
+            Ok(None) => {
+                return Err(io::Error::other(
+                    "the master closed the result stream before the statement finished",
+                ));
+            }
             Err(status) => return Err(lost(address, &status)),
         };
         if let Some(outcome) = screen.show(event, text)? {
             return Ok(outcome);
         }
-        // Where events come faster than they are shown nothing else would have its turn, Ctrl-C
-        // neither.
+        // If events arrive faster than they are printed, this loop would starve the Ctrl-C handler.
         tokio::task::yield_now().await;
     }
 }
@@ -368,14 +367,14 @@ impl Screen {
         Ok(None)
     }
 
-    /// Says from which checkpoint a job goes on.
+    /// Reports the checkpoint that a job was restored from.
     fn note_restored(&mut self, started: &JobStarted) {
         let JobStarted { job_id, restored_epoch, had_finished, .. } = started;
         match (restored_epoch, had_finished) {
             (0, _) => {}
-            (epoch, false) => self.note(&format!("job {job_id} goes on from checkpoint {epoch}")),
+            (epoch, false) => self.note(&format!("job {job_id} resumes from checkpoint {epoch}")),
             (epoch, true) => {
-                self.note(&format!("job {job_id} had finished with checkpoint {epoch}"));
+                self.note(&format!("job {job_id} already finished at checkpoint {epoch}"));
             }
         }
     }
@@ -407,7 +406,7 @@ impl Screen {
         Ok(())
     }
 
-    /// Returns how long rows that were gathered may wait for others; `None` where there are none.
+    /// Returns how long buffered rows may wait for more rows, or `None` if none are buffered.
     fn waits(&self) -> Option<Duration> {
         self.writer.as_ref().and_then(RowWriter::waits)
     }
@@ -473,7 +472,7 @@ fn explain(failed: &Failed, name: &str, text: &str) -> String {
         drawn = format!("error: {}\n", failed.message);
         let mut before = failed.message.as_str();
         for cause in &failed.causes {
-            // Errors that pass through DataFusion say again what they wrap.
+            // DataFusion's errors repeat the message that they wrap.
             let cause = cause.trim_start_matches("External error: ");
             if !before.ends_with(cause) {
                 // Writing into a string does not fail.
@@ -511,12 +510,12 @@ mod tests {
         }
         assert_eq!(screen.way_on(), "");
         screen.show(news("a", 4), "").unwrap();
-        let told = "go on from checkpoint 4 with: rainstorm run a.sql --restore\n";
+        let told = "resume from checkpoint 4 with: rainstorm run a.sql --restore\n";
         assert_eq!(screen.way_on(), told);
         for event in [started("b", true), news("b", 7), news("a", 5)] {
             screen.show(event, "").unwrap();
         }
-        let told = "go on from checkpoints 5 of a, 7 of b with: rainstorm run a.sql --restore\n";
+        let told = "resume from checkpoints 5 of a, 7 of b with: rainstorm run a.sql --restore\n";
         assert_eq!(screen.way_on(), told);
     }
 
@@ -528,11 +527,11 @@ mod tests {
         let started =
             JobStarted { job_id, restorable: true, kept_epoch: 7, ..JobStarted::default() };
         screen.show(Event::JobStarted(started), "").unwrap();
-        assert_eq!(screen.way_on(), "go on from checkpoint 7 with: again\n");
+        assert_eq!(screen.way_on(), "resume from checkpoint 7 with: again\n");
         let job_id = "a".to_owned();
         let progress = Progress { job_id, epoch: 1, ..Progress::default() };
         screen.show(Event::Progress(progress), "").unwrap();
-        assert_eq!(screen.way_on(), "go on from checkpoint 1 with: again\n");
+        assert_eq!(screen.way_on(), "resume from checkpoint 1 with: again\n");
     }
 
     #[test]
@@ -547,7 +546,7 @@ mod tests {
             screen.show(Event::JobStarted(started), "").unwrap();
             screen.show(Event::Progress(progress), "").unwrap();
         }
-        assert_eq!(screen.way_on(), "go on from checkpoint 2 with: again\n");
+        assert_eq!(screen.way_on(), "resume from checkpoint 2 with: again\n");
     }
 
     #[test]
@@ -563,7 +562,7 @@ mod tests {
         }
         assert_eq!(
             screen.losses(),
-            "warning: 1 malformed row was skipped\nnote: 12 rows came too late and were dropped\n\
+            "warning: 1 malformed row was skipped\nnote: 12 late rows were dropped\n\
              note: 1 row without event time (NULL) was dropped\n"
         );
     }

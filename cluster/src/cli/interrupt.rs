@@ -1,4 +1,5 @@
-//! Ctrl-C and the signal that asks the program to end: once for a clean stop, twice for at once.
+//! Handles SIGINT (Ctrl-C) and SIGTERM. The first signal stops the current operation cleanly, and
+//! the second exits at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -12,22 +13,22 @@ use tokio::sync::watch;
 use super::error::{CliError, Result};
 use super::terminal;
 
-/// Time in which signals to end are the same one.
+/// SIGTERMs that arrive within this time count as one.
 const ONE_WISH: Duration = Duration::from_millis(100);
 /// The longest time for which [`Interrupt::delay_exit`] holds back a second Ctrl-C.
 const EXIT_DELAY: Duration = Duration::from_secs(2);
 
-/// Listens for the user's wish to stop. Cheap to clone.
+/// Counts interrupts and delivers them to operations. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Interrupt {
     presses: watch::Sender<u64>,
-    /// Presses since the current operation began.
+    /// Interrupts since the current operation began.
     current: Arc<AtomicU32>,
-    /// Whether a second Ctrl-C leaves the program alive.
+    /// Whether the process survives a second Ctrl-C.
     stays: Arc<AtomicBool>,
-    /// Whether the prompt is to end.
+    /// Whether SIGTERM has arrived.
     ended: Arc<AtomicBool>,
-    /// The presses that an operation has heard of.
+    /// The number of interrupts that operations have observed.
     heard: Arc<AtomicU64>,
     /// Has a receiver for each [`Self::delay_exit`] that is in force.
     exit_delays: watch::Sender<()>,
@@ -37,9 +38,9 @@ impl Interrupt {
     /// Starts listening, on the current runtime.
     ///
     /// # Errors
-    /// Where the operating system refuses.
+    /// If a signal handler cannot be installed.
     pub(crate) fn listen() -> Result<Self> {
-        let failed = |error| CliError::io("listen for Ctrl-C", error);
+        let failed = |error| CliError::io("cannot listen for Ctrl-C", error);
         let mut interrupts = signal(SignalKind::interrupt()).map_err(failed)?;
         let mut terminations = signal(SignalKind::terminate()).map_err(failed)?;
         let interrupt = Self {
@@ -63,7 +64,7 @@ impl Interrupt {
                     _ = terminations.recv() => {
                         pressed.ended.store(true, Ordering::Relaxed);
                         pressed.count(false);
-                        // `timeout` sends it to the program and to its group: that is one wish.
+                        // `timeout` signals both the process and its group, which is one request.
                         SystemClock.sleep(ONE_WISH).await;
                         let _ = terminations.recv().now_or_never();
                     }
@@ -73,7 +74,7 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    /// Makes one that hears no signals.
+    /// Creates an instance that does not listen for signals.
     #[cfg(test)]
     pub(crate) fn deaf() -> Self {
         let (current, stays, ended) = (Arc::default(), Arc::default(), Arc::default());
@@ -81,7 +82,7 @@ impl Interrupt {
         Self { presses, current, stays, ended, heard: Arc::default(), exit_delays }
     }
 
-    /// Does what Ctrl-C does where the terminal sends it as a key.
+    /// Registers a Ctrl-C that the terminal delivered as a key instead of a signal.
     pub(crate) fn press(&self) {
         self.count(self.stays.load(Ordering::Relaxed));
     }
@@ -101,18 +102,18 @@ impl Interrupt {
         self.exit_delays.subscribe()
     }
 
-    /// Keeps the program alive however often Ctrl-C is pressed while it has a prompt to go back to.
+    /// Sets whether repeated Ctrl-C returns to the prompt instead of exiting.
     pub(crate) fn stay(&self, has_prompt: bool) {
         self.stays.store(has_prompt, Ordering::Relaxed);
     }
 
-    /// Returns what is set once the program is asked to end, for a prompt that waits for keys.
+    /// Returns a flag that SIGTERM sets, for a prompt that is blocked on the keyboard.
     pub(crate) fn ended(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.ended)
     }
 
-    /// Begins an operation. Earlier presses do not count for it, where a prompt has told what came of them;
-    /// else those do that nobody has heard of yet.
+    /// Begins an operation. At the prompt, earlier interrupts do not affect it. Otherwise, it
+    /// receives those that no operation has observed yet.
     pub(crate) fn begin(&self) -> Operation {
         self.current.store(0, Ordering::Relaxed);
         let before = if self.stays.load(Ordering::Relaxed) {
@@ -124,22 +125,22 @@ impl Interrupt {
     }
 }
 
-/// Something that the user can stop.
+/// Work that the user can interrupt.
 #[derive(Debug, Clone)]
 pub(crate) struct Operation {
     presses: watch::Receiver<u64>,
-    /// The presses before it began.
+    /// The interrupt count when the operation began.
     before: u64,
     heard: Arc<AtomicU64>,
 }
 
 impl Operation {
-    /// Returns once the user wants to stop; can be called again and then returns at once.
+    /// Waits for the first interrupt. Later calls return at once.
     pub(crate) async fn interrupted(&mut self) {
         self.pressed(1).await;
     }
 
-    /// Returns once the user wants to wait no longer for what is being stopped.
+    /// Waits for the second interrupt, with which the user stops waiting for a clean stop.
     pub(crate) async fn interrupted_again(&mut self) {
         self.pressed(2).await;
     }
@@ -154,10 +155,10 @@ impl Operation {
         }
     }
 
-    /// Runs work that is simply dropped when the user wants to stop.
+    /// Runs `work`, and drops it at the first interrupt.
     ///
     /// # Errors
-    /// `Interrupted`, and those of the work.
+    /// `Interrupted`, or the error of `work`.
     pub(crate) async fn or_interrupted<T>(
         &mut self,
         work: impl Future<Output = Result<T>>,

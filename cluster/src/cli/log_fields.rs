@@ -1,4 +1,4 @@
-//! The fields of the program's own log lines on standard error.
+//! Formats the fields of log lines on standard error.
 
 use std::fmt;
 

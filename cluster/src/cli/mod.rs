@@ -46,25 +46,25 @@ use self::interrupt::Interrupt;
 
 pub use output::Format;
 
-/// What all commands use.
+/// State shared by all commands.
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
     pub(crate) interrupt: Interrupt,
-    /// What comes before the arguments of a child process that is this program.
+    /// Arguments that precede those of a child process; see [`main_in`](super::main_in).
     pub(crate) child_prefix: Vec<OsString>,
     pub(crate) runtime: tokio::runtime::Handle,
-    /// That of the cluster, if it has one.
+    /// The cluster key, if one was given.
     pub(crate) key: Option<ClusterKey>,
 }
 
-/// Runs the program with its arguments, the first of which is its name. Only success gives the
-/// exit status 0.
+/// Runs the program. The first argument is the program's name.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     main_in(arguments, &[])
 }
 
-/// Runs the program inside another executable: child processes are this executable with
-/// `child_prefix` before their arguments, on which it must call this again.
+/// Runs the program as a part of another executable.
+/// || A child process is started as that executable with `child_prefix` before its arguments. The
+/// executable must recognise the prefix and call this function again.
 pub fn main_in(
     arguments: impl IntoIterator<Item = OsString>,
     child_prefix: &[OsString],
@@ -72,7 +72,7 @@ pub fn main_in(
     let arguments = match Arguments::read(arguments) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // Where nobody reads the help, there is nothing to be done.
+            // A closed output stream is not an error worth reporting.
             let _ = error.print();
             return ExitCode::from(error.exit_code() as u8);
         }
@@ -80,7 +80,7 @@ pub fn main_in(
     log();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return CliError::io("start the runtime", error).report(),
+        Err(error) => return CliError::io("cannot start the runtime", error).report(),
     };
     let result = {
         let _guard = runtime.enter();
@@ -90,7 +90,7 @@ pub fn main_in(
             run(arguments, &Context { interrupt, child_prefix, runtime, key })
         })
     };
-    // A thread that waits for standard input would keep the program from ending.
+    // A thread blocked on standard input would prevent a normal shutdown.
     runtime.shutdown_background();
     match result {
         Ok(()) => ExitCode::SUCCESS,

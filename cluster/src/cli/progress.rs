@@ -1,4 +1,4 @@
-//! One line on standard error that tells how a job is getting on.
+//! Progress lines on standard error, for jobs and for file transfers.
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
@@ -7,22 +7,22 @@ use std::time::{Duration, Instant};
 use rainstorm_engine::escape;
 use rainstorm_proto::client::Progress;
 
-/// Shows progress where standard error is a terminal, and nothing elsewhere.
+/// A status line that is redrawn in place. It is disabled unless standard error is a terminal.
 pub(crate) struct ProgressLine {
     enabled: bool,
     shown: bool,
-    /// The jobs that may run: several do side by side.
+    /// The jobs that may still be running.
     jobs: Vec<Running>,
 }
 
-/// A job of which progress is shown.
+/// A job on the progress line.
 struct Running {
     job_id: String,
-    /// Whether it ends by itself.
+    /// Whether its input is bounded.
     bounded: bool,
     started: Instant,
     rate: Rate,
-    /// The last news of it.
+    /// Its part of the progress line.
     line: String,
 }
 
@@ -31,7 +31,7 @@ impl ProgressLine {
         Self { enabled: io::stderr().is_terminal(), shown: false, jobs: Vec::new() }
     }
 
-    /// Begins to measure a job. One that ends by itself has ended by now.
+    /// Starts tracking a job. Bounded jobs run in sequence, so any earlier bounded job has ended.
     pub(crate) fn start(&mut self, job_id: &str, bounded: bool) {
         self.jobs.retain(|job| !job.bounded && job.job_id != job_id);
         self.jobs.push(Running {
@@ -43,7 +43,7 @@ impl ProgressLine {
         });
     }
 
-    /// Shows how far a job has come.
+    /// Updates the line with a job's progress.
     pub(crate) fn show(&mut self, progress: &Progress) {
         if !self.enabled {
             return;
@@ -61,12 +61,12 @@ impl ProgressLine {
     fn draw(&mut self, line: &str) {
         let width = terminal_size::terminal_size().map_or(80, |(width, _)| usize::from(width.0));
         let line = escape::line(line).chars().take(width.saturating_sub(1)).collect::<String>();
-        // Where standard error is closed, there is nobody to show it to.
+        // A closed standard error is ignored.
         let _ = write!(io::stderr().lock(), "\r\x1b[K{line}");
         self.shown = true;
     }
 
-    /// Takes the line away, so that other text can be written.
+    /// Erases the line, so that other text can be written.
     pub(crate) fn clear(&mut self) {
         if std::mem::take(&mut self.shown) {
             let _ = write!(io::stderr().lock(), "\r\x1b[K");
@@ -74,13 +74,13 @@ impl ProgressLine {
     }
 }
 
-/// Shows how many bytes have been dealt with, where standard error is a terminal and that takes more than a second.
+/// A progress line for a byte transfer. It appears after the first second.
 pub(crate) struct Meter {
     what: String,
     total: Option<u64>,
     done: u64,
     started: Instant,
-    /// After how long the next line is.
+    /// The elapsed time at which the line is next drawn.
     due: Duration,
     line: ProgressLine,
 }
@@ -118,13 +118,13 @@ impl Drop for Meter {
     }
 }
 
-/// How many rows have come lately.
+/// A job's input rate over a sliding window.
 struct Rate {
-    /// Seconds since the start, and the rows in until then.
+    /// Seconds since the start, and the number of input rows at that time.
     samples: VecDeque<(f64, u64)>,
 }
 
-/// What counts as lately, in seconds.
+/// The length of the sliding window, in seconds.
 const LATELY: f64 = 2.0;
 
 impl Default for Rate {
@@ -134,7 +134,7 @@ impl Default for Rate {
 }
 
 impl Rate {
-    /// Returns the rows per second, once enough time has passed to tell.
+    /// Adds a sample. Returns rows per second once the samples span enough time.
     fn add(&mut self, seconds: f64, rows: u64) -> Option<u64> {
         self.samples.push_back((seconds, rows));
         while self.samples.get(1).is_some_and(|(then, _)| *then <= seconds - LATELY) {
@@ -172,7 +172,7 @@ fn line(progress: &Progress, rate: Option<u64>) -> String {
     parts.join(", ")
 }
 
-/// Returns a number in at most five places.
+/// Abbreviates a number with the suffix k, M or G.
 fn short(number: u64) -> String {
     let number = number as f64;
     let scaled = [(1e9, "G"), (1e6, "M"), (1e4, "k")];

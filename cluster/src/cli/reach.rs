@@ -1,4 +1,4 @@
-//! Finds or starts the cluster that a command talks to.
+//! Connects to a running cluster, or starts an embedded one.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,22 +23,22 @@ use super::Context;
 use super::args::{MemoryLimit, Target};
 use super::error::{CliError, Result, breaks_off};
 
-/// How often a master that leads is looked for, beside the node that was named.
+/// How many times to look for the leader before giving up.
 const LEADER_TRIES: usize = 20;
-/// Time between two tries.
+/// Delay between two attempts.
 const LEADER_INTERVAL: Duration = Duration::from_millis(250);
-/// How long it may take to answer.
+/// How long a node may take to respond.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A cluster that answers.
+/// A connection to a cluster's leader.
 pub(crate) struct Reached {
     pub(crate) client: ClientClient<Connection>,
     pub(crate) sessions: SessionsClient<Connection>,
-    /// Where its master listens, for messages.
+    /// The leader's address.
     pub(crate) address: String,
-    /// The nodes that are asked for the next leader.
+    /// The nodes to ask for the next leader.
     contacts: Vec<String>,
-    /// The cluster in this process, if it is here.
+    /// The cluster, if it runs in this process.
     embedded: Option<Cluster>,
 }
 
@@ -46,7 +46,7 @@ impl Reached {
     /// Connects to the current leader.
     ///
     /// # Errors
-    /// If no known node answers, or none leads.
+    /// If no known node responds, or there is no leader.
     pub(crate) async fn reconnect(&mut self, context: &Context) -> Result<()> {
         // The last leader is asked last: it may accept connections and never answer.
         self.contacts.sort_by_key(|contact| *contact == self.address);
@@ -55,7 +55,7 @@ impl Reached {
         Ok(())
     }
 
-    /// Stops the cluster if it is in this process.
+    /// Disconnects, and stops the cluster if it is embedded.
     pub(crate) async fn close(self) {
         drop((self.client, self.sessions));
         if let Some(cluster) = self.embedded {
@@ -64,11 +64,11 @@ impl Reached {
     }
 }
 
-/// Connects to the master that was named, or starts a cluster in this process, whose queries may read
-/// its standard input where nobody else does.
+/// Connects to the cluster at `--master`, or starts an embedded cluster. Queries on an embedded
+/// cluster may read standard input if `standard_input` is set.
 ///
 /// # Errors
-/// Where the master does not answer, or another process holds the data directory.
+/// If the master does not respond, or another process holds the data directory.
 pub(crate) async fn reach_or_start(
     target: &Target,
     standard_input: bool,
@@ -88,8 +88,8 @@ async fn reach_or_start_at_leisure(
     }
     if let Some(Owner { address: Some(address), .. }) = owner(&target.data)? {
         return Err(CliError::new(format!(
-            "data directory {} is in use by the cluster at {address}: use it with \
-             --master {address}, or another directory with --data DIR",
+            "data directory {} is in use by the cluster at {address}: connect to it with \
+             --master {address}, or choose another directory with --data DIR",
             target.data.display()
         )));
     }
@@ -102,8 +102,8 @@ async fn reach_or_start_at_leisure(
     Ok(Reached { embedded: Some(cluster), ..reached })
 }
 
-/// Connects to the master that leads the cluster which the node at an address is of. Returns with it where
-/// that is, and all nodes.
+/// Connects to the leader, given a comma-separated list of any nodes of its cluster. Returns the
+/// connection, the leader's address and the member list.
 async fn lead(
     addresses: String,
     context: &Context,
@@ -115,7 +115,7 @@ async fn lead(
         let master = match master_beside(&known, &address) {
             Ok(None) => return Ok((channel, address, known.members)),
             Ok(Some(master)) => master.to_owned(),
-            // Another one may be about to.
+            // With several masters, an election may be in progress.
             Err(error) if tries == 0 || masters(&known.members).count() < 2 => {
                 return Err(lack_of_majority(&known.members, context).await.unwrap_or(error));
             }
@@ -124,19 +124,19 @@ async fn lead(
                 continue;
             }
         };
-        // One that stands still takes connections and does not answer.
+        // A frozen process accepts connections but never responds.
         match tokio::time::timeout(LEADER_TIMEOUT, meet(&master, context)).await {
             Ok(Ok((channel, _))) => return Ok((channel, master, known.members)),
             Ok(Err(error)) if tries == 0 => return Err(error),
             Err(_) if tries == 0 => {
-                return Err(CliError::new(format!("the master at {master} does not answer")));
+                return Err(CliError::new(format!("the master at {master} is not responding")));
             }
             _ => SystemClock.sleep(LEADER_INTERVAL).await,
         }
     }
 }
 
-/// Asks a master that runs which others it misses.
+/// Asks a live master why there is no quorum.
 async fn lack_of_majority(members: &[MemberStatus], context: &Context) -> Option<CliError> {
     let master = masters(members).find(|master| master.state == "alive")?;
     let mut client = MastersClient::new(connect(&master.address, context).await.ok()?);
@@ -150,7 +150,7 @@ fn masters(members: &[MemberStatus]) -> impl Iterator<Item = &MemberStatus> {
     members.iter().filter(|member| member.roles.iter().any(|role| role == "master"))
 }
 
-/// Connects to the master that leads, and returns all nodes with it.
+/// Connects to the leader. Also returns the member list.
 ///
 /// # Errors
 /// As [`reach_running`].
@@ -175,7 +175,7 @@ async fn reach(address: String, context: &Context) -> Result<Reached> {
     Ok(Reached { client, sessions, address: leader, contacts, embedded: None })
 }
 
-/// Returns where the master is that leads, unless that is the node at an address itself.
+/// Returns the leader's address, or `None` if the node that sent `known` is the leader.
 fn master_beside<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a str>> {
     match leader_of(&known.members) {
         Some(leader) if leader.name == known.name => return Ok(None),
@@ -185,28 +185,27 @@ fn master_beside<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a s
     if let [only] = masters(&known.members).collect::<Vec<_>>()[..]
         && only.state == "alive"
     {
-        let text =
-            "does not lead yet: it may wait for the nodes that have its files, as its log says";
+        let text = "is not the leader yet: it may be waiting for storage nodes; see its log";
         return Err(CliError::new(format!("master {} {text}", only.name)));
     }
     let state = |master: &MemberStatus| format!("{} is {}", master.name, master.state);
     let states: Vec<_> = masters(&known.members).map(state).collect();
     Err(CliError::new(format!(
-        "{address} knows no master that leads, for which most masters have to be there: {}",
+        "{address} knows of no leader; an election needs a quorum of the masters: {}",
         states.join(", ")
     )))
 }
 
-/// Connects to the master that was named, or to the one that holds the data directory. Any other node knows
-/// where it is.
+/// Connects to the leader of the cluster at `--master`, or of the cluster that holds the data
+/// directory.
 ///
 /// # Errors
-/// Where there is none, or it does not answer.
+/// If no cluster is running, or it does not respond.
 pub(crate) async fn reach_running(target: &Target, context: &Context) -> Result<Reached> {
     reach(running(target.master.as_deref(), &target.data)?, context).await
 }
 
-/// Returns the way to the master that leads the cluster which the node at an address is of.
+/// Returns a route that follows the leader, given a comma-separated list of any nodes.
 ///
 /// # Errors
 /// As [`reach_running`].
@@ -218,11 +217,11 @@ pub(crate) async fn route(addresses: &str, context: &Context) -> Result<Route> {
         return Ok(Route::of(&leader, channel, caller));
     }
     let route = Route::to_one_of(masters, caller, &leader);
-    route.map_err(|error| CliError::failed(format!("reach {leader}"), &error))
+    route.map_err(|error| CliError::failed(format!("cannot reach {leader}"), &error))
 }
 
-/// Asks the master that leads, as one of these nodes does, what people have asked of each of them. What it does not
-/// say soon enough stays unknown.
+/// Fills in each member's administrative state, which only the leader knows. The states stay empty
+/// if the leader does not respond in time.
 pub(crate) async fn add_admin_states(members: &mut [MemberStatus], context: &Context) {
     let caller = Caller::of_command(context.key.clone());
     let leader = leader_of(members).and_then(|it| dial::connection(&it.address, &caller).ok());
@@ -236,7 +235,8 @@ pub(crate) async fn add_admin_states(members: &mut [MemberStatus], context: &Con
     }
 }
 
-/// Connects to the node that was named, whatever it does, or to the one that holds the data directory.
+/// Connects to the node at `--master`, or to the node that holds the data directory. The node need
+/// not be a master.
 ///
 /// # Errors
 /// As [`reach_running`].
@@ -263,25 +263,25 @@ fn running(master: Option<&str>, data: &Path) -> Result<String> {
     }
 }
 
-/// Says that a command needs a cluster, and none holds its data directory.
+/// Returns the error for a command that needs a running cluster.
 pub(crate) fn not_running(data: &Path) -> CliError {
     CliError::new(format!(
-        "no cluster is running on {}: name one with --master HOST:PORT or --data DIR",
+        "no cluster is running on {}: specify one with --master HOST:PORT or --data DIR",
         data.display()
     ))
 }
 
-/// Tells who holds a data directory.
+/// Returns the process that holds a data directory.
 pub(crate) fn owner(data: &Path) -> Result<Option<Owner>> {
     DataDirectory::owner(data).map_err(|error| CliError::from_error(&error))
 }
 
-/// Refuses what is no address of a master.
+/// Checks that an address is well formed.
 ///
 /// # Errors
-/// Where it is not HOST:PORT.
+/// If it is not HOST:PORT.
 pub(crate) fn check_address(address: &str) -> Result<()> {
-    let unlike = || CliError::new(format!("'{address}' is not an address such as HOST:PORT"));
+    let unlike = || CliError::new(format!("invalid address '{address}': expected HOST:PORT"));
     let (host, port) = address.rsplit_once(':').ok_or_else(unlike)?;
     if host.is_empty() {
         return Err(unlike());
@@ -289,7 +289,7 @@ pub(crate) fn check_address(address: &str) -> Result<()> {
     match port.parse::<u16>() {
         Ok(1..) => Ok(()),
         _ => Err(CliError::new(format!(
-            "bad port '{port}' in '{address}': ports go from 1 to {}",
+            "invalid port '{port}' in '{address}': expected 1 to {}",
             u16::MAX
         ))),
     }
@@ -298,7 +298,7 @@ pub(crate) fn check_address(address: &str) -> Result<()> {
 async fn connect(address: &str, context: &Context) -> Result<Connection> {
     check_address(address)?;
     let endpoint = dial::endpoint(address, &Caller::of_command(context.key.clone()))
-        .map_err(|_| CliError::new(format!("'{address}' is not an address such as HOST:PORT")))?;
+        .map_err(|_| CliError::new(format!("invalid address '{address}': expected HOST:PORT")))?;
     endpoint.connect().await.map(limited).map_err(|error| {
         let message = format!("cannot reach a node at {address}");
         match dial::key_trouble(&error) {
@@ -308,7 +308,7 @@ async fn connect(address: &str, context: &Context) -> Result<Connection> {
     })
 }
 
-/// Connects to the first of some nodes that answers.
+/// Connects to the first node in a comma-separated list that responds.
 async fn meet_any(addresses: &str, context: &Context) -> Result<(String, Connection, ListReply)> {
     let mut others = addresses.split(',').map(str::trim).peekable();
     loop {
@@ -318,26 +318,26 @@ async fn meet_any(addresses: &str, context: &Context) -> Result<(String, Connect
             let (channel, known) = met.await?;
             return Ok((address.to_owned(), channel, known));
         }
-        // Errors are told of the last one.
+        // Only the last node's error is reported.
         if let Ok(Ok((channel, known))) = tokio::time::timeout(LEADER_TIMEOUT, met).await {
             return Ok((address.to_owned(), channel, known));
         }
     }
 }
 
-/// Connects to a node and asks whom it knows: whoever accepts connections may still be none.
+/// Connects to a node and fetches its member list, which also proves that it is a Rainstorm node.
 async fn meet(address: &str, context: &Context) -> Result<(Connection, ListReply)> {
     let channel = connect(address, context).await?;
     match membership(channel.clone()).list(ListRequest {}).await {
         Ok(known) => Ok((channel, known.into_inner())),
         Err(status) if context.key.is_none() && breaks_off(&status) => {
-            let text = "it breaks the connection off, as one does whose cluster has a key: give that with \
+            let text = "it closed the connection; if the cluster has a key, pass it with \
                         --cluster-key-file";
             Err(CliError::new(format!("cannot reach a node at {address}: {text}")))
         }
-        Err(status) if status.code() == Code::Unimplemented => {
-            Err(CliError::new(format!("what listens at {address} is no node of this version")))
-        }
+        Err(status) if status.code() == Code::Unimplemented => Err(CliError::new(format!(
+            "the server at {address} is not a Rainstorm node of a compatible version"
+        ))),
         Err(status) => Err(CliError::status(&status)),
     }
 }
@@ -362,9 +362,9 @@ mod tests {
         }
         assert_eq!(
             told("localhost:99999"),
-            "bad port '99999' in 'localhost:99999': ports go from 1 to 65535"
+            "invalid port '99999' in 'localhost:99999': expected 1 to 65535"
         );
-        assert!(told("localhost:").contains("bad port"));
-        assert!(told("localhost").contains("not an address such as HOST:PORT"));
+        assert!(told("localhost:").contains("invalid port"));
+        assert!(told("localhost").contains("expected HOST:PORT"));
     }
 }

@@ -1,4 +1,4 @@
-//! Settings that a flag need not give: from the environment, or from a file.
+//! Default values of flags, from environment variables and the configuration file.
 //!
 //! ```toml
 //! master = "127.0.0.1:4600"       # as --master of all commands
@@ -24,16 +24,16 @@ use super::args::MEMORY_LIMIT_VARIABLE;
 use super::error::{CliError, Result};
 use super::output::{Format, show_batch, write_results};
 
-/// The file that is read where no other is named.
+/// The default configuration file.
 const FILE: &str = "rainstorm.toml";
-/// What names another one.
+/// The environment variable that names another file.
 const FILE_VARIABLE: &str = "RAINSTORM_CONFIG";
 
-/// A flag that can be set for good.
+/// A flag that can also be set in the environment or the configuration file.
 struct Setting {
     name: &'static str,
     variable: &'static str,
-    /// The commands whose flag it is: others may call something else so.
+    /// The commands that it applies to. Other commands may have an unrelated flag of the same name.
     commands: &'static [&'static str],
 }
 
@@ -90,20 +90,20 @@ const SETTINGS: &[Setting] = &[
     Setting { name: "zone", variable: "RAINSTORM_ZONE", commands: NODES },
 ];
 
-/// What a file says.
+/// The contents of a configuration file.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     file: String,
-    /// By command, or by none for all.
+    /// Values by section and flag name. The section is `None` for the top level.
     values: BTreeMap<(Option<String>, &'static str), String>,
 }
 
 impl Settings {
-    /// Takes `--config FILE` out of a command line and reads that file, the one that the environment
-    /// names, or `rainstorm.toml` where that is there.
+    /// Removes `--config FILE` from the command line and reads that file. Without the flag, reads
+    /// the file in `RAINSTORM_CONFIG`, or else `rainstorm.toml` if it exists.
     ///
     /// # Errors
-    /// Files that cannot be read, and all that is no setting.
+    /// If the file cannot be read, or contains an unknown key.
     pub(crate) fn take(words: &mut Vec<OsString>) -> std::result::Result<Self, clap::Error> {
         let named =
             take_file(words)?.or_else(|| std::env::var_os(FILE_VARIABLE).map(PathBuf::from));
@@ -113,7 +113,7 @@ impl Settings {
             Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => {
                 Ok(Self::default())
             }
-            Err(error) => Err(refused(format!("read {}: {error}", path.display()))),
+            Err(error) => Err(refused(format!("cannot read {}: {error}", path.display()))),
         }
     }
 
@@ -153,7 +153,7 @@ impl Settings {
             let like =
                 like.map_or_else(String::new, |like| format!("; did you mean '{}'?", like.name));
             let place = command.map_or_else(String::new, |command| format!("[{command}] "));
-            return Err(format!("{}: {place}there is no setting '{key}'{like}", self.file));
+            return Err(format!("{}: {place}unknown setting '{key}'{like}", self.file));
         };
         let value = match value {
             Value::String(text) => text.clone(),
@@ -163,7 +163,10 @@ impl Settings {
             }
             other => {
                 let kind = other.type_str();
-                return Err(format!("{}: '{key}' is a text or a number, not a {kind}", self.file));
+                return Err(format!(
+                    "{}: '{key}' must be a string or an integer; found {kind}",
+                    self.file
+                ));
             }
         };
         self.values.insert((command.map(str::to_owned), setting.name), value);
@@ -175,7 +178,7 @@ impl Settings {
         own.or_else(|| self.values.get(&(None, name)))
     }
 
-    /// Lets flags that are not given have their values from the environment or from the file.
+    /// Gives the flags of `command` their environment variables, and the file's values as defaults.
     pub(crate) fn apply(&self, command: Command) -> Command {
         let of_prompt = command.mut_args(|arg| self.of_arg(arg, "sql"));
         of_prompt.mut_subcommands(|command| {
@@ -184,7 +187,7 @@ impl Settings {
         })
     }
 
-    /// Does so for a command and those within it, such as `jobs remove`.
+    /// Applies the settings to a command and its subcommands, such as `jobs remove`.
     fn of_command(&self, command: Command, name: &str) -> Command {
         let command = command.mut_args(|arg| self.of_arg(arg, name));
         command.mut_subcommands(|inner| self.of_command(inner, name))
@@ -199,14 +202,14 @@ impl Settings {
         }
     }
 
-    /// Shows what the commands have without flags, and where each value is from.
+    /// Prints the effective value of each setting, and its source.
     ///
     /// # Errors
-    /// Where nobody reads it.
+    /// If standard output is closed.
     pub(crate) fn show(&self, program: &Command, format: Format) -> Result<()> {
         let mut found: Vec<[String; 4]> = Vec::new();
         let mut program = program.clone();
-        // Flags of all commands come with it.
+        // Building propagates the global flags to the subcommands.
         program.build();
         for command in program.get_subcommands() {
             let name = command.get_name();
@@ -224,7 +227,7 @@ impl Settings {
                 found.push([setting.name.to_owned(), value, from, name.to_owned()]);
             }
         }
-        // Commands that have the same share a row.
+        // Commands with the same value and source share a row.
         let mut rows: Vec<[String; 4]> = Vec::new();
         for new in found {
             match rows.iter_mut().find(|row| row[..3] == new[..3]) {
@@ -233,7 +236,8 @@ impl Settings {
             }
         }
         rows.sort_by(|one, other| one[0].cmp(&other[0]));
-        let table = table(&rows).map_err(|error| CliError::failed("show settings", &error))?;
+        let table =
+            table(&rows).map_err(|error| CliError::failed("cannot show settings", &error))?;
         write_results(&show_batch(&table, format)?)
     }
 }
@@ -253,7 +257,7 @@ fn table(rows: &[[String; 4]]) -> std::result::Result<RecordBatch, ArrowError> {
     }))
 }
 
-/// Takes `--config FILE` out of a command line.
+/// Removes `--config FILE` from a command line and returns FILE.
 fn take_file(words: &mut Vec<OsString>) -> std::result::Result<Option<PathBuf>, clap::Error> {
     let text = |word: &OsString| word.to_str().map(str::to_owned).unwrap_or_default();
     let Some(place) = words.iter().position(|word| {
@@ -269,7 +273,7 @@ fn take_file(words: &mut Vec<OsString>) -> std::result::Result<Option<PathBuf>, 
     if place < words.len() {
         return Ok(Some(words.remove(place).into()));
     }
-    Err(refused("--config needs a FILE"))
+    Err(refused("--config requires a file name"))
 }
 
 fn refused(message: impl std::fmt::Display) -> clap::Error {
@@ -296,10 +300,10 @@ mod tests {
     #[test]
     fn what_is_no_setting_is_refused_by_name() {
         for (text, message) in [
-            ("slot = 3", "a.toml: there is no setting 'slot'; did you mean 'slots'?"),
-            ("[worker]\nworkers = 3", "a.toml: [worker] there is no setting 'workers'"),
-            ("[works]\nslots = 3", "a.toml: there is no setting 'works'"),
-            ("slots = true", "a.toml: 'slots' is a text or a number, not a boolean"),
+            ("slot = 3", "a.toml: unknown setting 'slot'; did you mean 'slots'?"),
+            ("[worker]\nworkers = 3", "a.toml: [worker] unknown setting 'workers'"),
+            ("[works]\nslots = 3", "a.toml: unknown setting 'works'"),
+            ("slots = true", "a.toml: 'slots' must be a string or an integer; found boolean"),
         ] {
             let refused = parse(text).unwrap_err();
             assert!(refused.starts_with(message), "{refused}");

@@ -1,4 +1,4 @@
-//! SQL errors as people read them: the message, the line of the text, a caret, and help.
+//! Renders SQL errors: the message, the source line with a caret, and a hint.
 
 use std::fmt::Write as _;
 
@@ -6,14 +6,14 @@ use rainstorm_engine::escape;
 use rainstorm_proto::client::SqlError;
 use unicode_width::UnicodeWidthStr;
 
-/// Draws an error in `text`, which came from `name` (a file, or `<sql>`), for a terminal of `width`
-/// columns, where it is one.
+/// Renders an error in `text`, whose source is `name` (a file, or `<sql>`). `width` is the
+/// terminal's width, if there is a terminal.
 pub(crate) fn draw(error: &SqlError, name: &str, text: &str, width: Option<usize>) -> String {
     let mut drawn = format!("error[{}]: {}\n", error.code, error.message);
     let line = (error.line as usize).checked_sub(1).and_then(|index| text.lines().nth(index));
     if let Some(line) = line {
         let number = error.line.to_string();
-        // The line's number, and the signs of what is left out.
+        // Leave room for the line number and two ellipses.
         let width = width.map(|width| width.saturating_sub(number.len() + 5).max(WIDTH_LEAST));
         draw_place(&mut drawn, error, name, line, width.unwrap_or(WIDTH).min(WIDTH));
     }
@@ -24,12 +24,12 @@ pub(crate) fn draw(error: &SqlError, name: &str, text: &str, width: Option<usize
     drawn
 }
 
-/// Characters of a line that are shown at most.
+/// The maximum number of characters shown of a source line.
 const WIDTH: usize = 200;
-/// Characters of a line that are shown in a narrow terminal.
+/// The minimum, however narrow the terminal is.
 const WIDTH_LEAST: usize = 20;
 
-/// Cuts a long line to what stands around a place, and returns where the place is in that.
+/// Truncates a long line around `column`. Returns the excerpt and the column within it.
 fn cut(line: &str, column: usize, width: usize) -> (String, usize) {
     let length = line.chars().count();
     if length <= width {

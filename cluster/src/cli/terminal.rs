@@ -1,8 +1,8 @@
-//! The modes of the terminal that the prompt is at.
+//! Terminal modes for the prompt.
 //!
-//! While a statement runs, keys are neither shown nor gathered into lines by the terminal: it would
-//! draw them over results, and of more than a page it would lose the rest. They come to
-//! [`type_ahead`](super::type_ahead), Ctrl-C among them.
+//! While a statement runs, echo and line buffering are off. Otherwise the terminal would draw typed
+//! keys over the results, and would drop input beyond its line buffer. All keys, including Ctrl-C,
+//! go to [`input_buffer`](super::input_buffer) instead.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -12,17 +12,17 @@ use rustix::termios::{
     InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };
 
-/// The modes that the terminal is to be left with.
+/// The modes to restore on exit.
 static BEFORE: Mutex<Option<Termios>> = Mutex::new(None);
-/// Whether another program has the terminal.
+/// Whether a child process is using the terminal.
 static LENT: AtomicBool = AtomicBool::new(false);
 
-/// Keeps keys quiet until it is dropped.
+/// A guard that turns off echo, line buffering and signal keys until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Quiet;
 
 impl Quiet {
-    /// Makes the terminal quiet. Where standard input is none, nothing changes.
+    /// Switches the modes. Does nothing if standard input is not a terminal.
     pub(crate) fn begin() -> Self {
         if let Ok(modes) = tcgetattr(stdin()) {
             set(&quiet(modes.clone()));
@@ -39,7 +39,8 @@ impl Drop for Quiet {
     }
 }
 
-/// Lends the terminal to another program, as it was before the prompt, until it is dropped.
+/// A guard that restores the original modes for a child process, such as a pager or an editor,
+/// until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Lent;
 
@@ -60,12 +61,12 @@ impl Drop for Lent {
     }
 }
 
-/// Tells whether another program has the terminal, and its keys are not ours.
+/// Returns whether a child process is using the terminal, in which case keys must not be read.
 pub(crate) fn is_lent() -> bool {
     LENT.load(Ordering::Relaxed)
 }
 
-/// Gives the terminal the modes that it had before, however often it is called.
+/// Restores the original modes. Idempotent.
 pub(crate) fn restore() {
     if let Some(modes) = before() {
         set(&modes);
@@ -79,7 +80,7 @@ fn before() -> Option<Termios> {
 fn quiet(mut modes: Termios) -> Termios {
     modes.local_modes -=
         LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG | LocalModes::IEXTEN;
-    // Enter is a carriage return, also for who reads it later.
+    // Enter must stay a carriage return, which the line editor expects when it reads it later.
     modes.input_modes -= InputModes::ICRNL | InputModes::IXON;
     modes.special_codes[SpecialCodeIndex::VMIN] = 1;
     modes.special_codes[SpecialCodeIndex::VTIME] = 0;
@@ -87,6 +88,6 @@ fn quiet(mut modes: Termios) -> Termios {
 }
 
 fn set(modes: &Termios) {
-    // A terminal that is gone has no modes.
+    // This fails only if the terminal is gone.
     let _ = tcsetattr(stdin(), OptionalActions::Now, modes);
 }

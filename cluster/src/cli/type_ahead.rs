@@ -1,4 +1,4 @@
-//! What is typed or pasted while statements run.
+//! Buffers the keys that are typed or pasted while a statement runs.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -8,36 +8,36 @@ use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers, pol
 use super::interrupt::Interrupt;
 use super::terminal;
 
-/// How often keys are looked for while a statement runs: Ctrl-C is among them.
+/// How often the keyboard is polled while a statement runs. This bounds the latency of Ctrl-C.
 const TICK: Duration = Duration::from_millis(10);
-/// What Ctrl-D sends.
+/// The character for Ctrl-D.
 const END: char = '\u{4}';
 
-/// Text that waits for what runs.
+/// Input that waits for the running statement to finish.
 #[derive(Debug)]
 pub(crate) struct TypeAhead {
     text: String,
     interrupt: Interrupt,
-    /// Lines that Ctrl-C took away.
+    /// The number of lines that Ctrl-C discarded.
     dropped: usize,
 }
 
-/// What comes next of it.
+/// A complete item of buffered input.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// A line, with its end.
+    /// A line, including its newline.
     Line(String),
     /// Ctrl-D at the start of a line.
     End,
 }
 
 impl TypeAhead {
-    /// Takes keys from the terminal, Ctrl-C as an interrupt.
+    /// Creates an empty buffer that forwards Ctrl-C to `interrupt`.
     pub(crate) fn new(interrupt: Interrupt) -> Self {
         Self { text: String::new(), interrupt, dropped: 0 }
     }
 
-    /// Takes keys while something runs to its end.
+    /// Runs `work` to completion, and buffers keys meanwhile.
     pub(crate) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
@@ -48,7 +48,7 @@ impl TypeAhead {
         }
     }
 
-    /// Takes all keys that have been pressed.
+    /// Reads all pending keys from the terminal.
     pub(crate) fn take_keys(&mut self) {
         if terminal::is_lent() {
             return;
@@ -87,28 +87,28 @@ impl TypeAhead {
             KeyCode::Char('j') if control => self.text.push('\n'),
             KeyCode::Char('u') if control => self.text.truncate(line),
             KeyCode::Char(character) if !control => self.text.push(character),
-            // Other keys edit lines that can be seen.
+            // Other editing keys are ignored, because the line is not visible.
             _ => {}
         }
     }
 
-    /// Forgets what was typed, as a terminal does at Ctrl-C.
+    /// Discards the buffered input, as a terminal does at Ctrl-C.
     fn drop_all(&mut self) {
         self.dropped += self.text.lines().filter(|line| !line.trim().is_empty()).count();
         self.text.clear();
     }
 
-    /// Returns how many lines were forgotten since this was last asked.
+    /// Returns the number of lines discarded since the last call.
     pub(crate) fn dropped(&mut self) -> usize {
         std::mem::take(&mut self.dropped)
     }
 
-    /// Tells whether something is complete.
+    /// Returns whether a complete line or a Ctrl-D is buffered.
     pub(crate) fn has_next(&self) -> bool {
         self.text.contains(['\n', END])
     }
 
-    /// Takes the next line that is complete.
+    /// Removes and returns the next complete item.
     pub(crate) fn next(&mut self) -> Option<Next> {
         loop {
             let end = self.text.find(['\n', END])?;
@@ -116,14 +116,14 @@ impl TypeAhead {
                 return Some(Next::Line(self.text.drain(..=end).collect()));
             }
             self.text.remove(end);
-            // Anywhere else it deletes what comes behind it, which is nothing.
+            // After other text, Ctrl-D deletes the next character, and there is none.
             if self.text[..end].trim().is_empty() {
                 return Some(Next::End);
             }
         }
     }
 
-    /// Takes the line that is not complete.
+    /// Removes and returns the incomplete last line.
     pub(crate) fn rest(&mut self) -> String {
         std::mem::take(&mut self.text)
     }

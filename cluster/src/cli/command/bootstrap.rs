@@ -1,5 +1,5 @@
-//! Commands that make a stopped directory that of a cluster's only master: `rainstorm init`, `masters recover` and
-//! `masters restore`.
+//! `rainstorm init`, `masters recover` and `masters restore`: offline commands that turn a data
+//! directory into that of a cluster's only master.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use rainstorm_sdfs::{Backup, Config, FsError, Sdfs, StoredLog};
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 
-/// Makes a cluster's id, its log with one voter, and its first epoch.
+/// Creates a cluster: its id, a Raft log with one voter, and the first ring layout.
 pub(crate) async fn init(path: &Path) -> Result<()> {
     let (mut data, config) = open(path)?;
     if let Some(cluster_id) = data.identity().cluster_id {
-        return Err(refused(path, &format!("belongs to cluster {cluster_id} already")));
+        return Err(refused(path, &format!("already belongs to cluster {cluster_id}")));
     }
     let log = found_cluster(&mut data, &config).map_err(|error| CliError::from_error(&error))?;
     Sdfs::start(config, log).await?.begin_first_epoch().await?;
@@ -25,9 +25,9 @@ pub(crate) async fn init(path: &Path) -> Result<()> {
     write_results(format!("cluster {cluster_id}\n").as_bytes())
 }
 
-/// Has a master go on without the others; without `force` only tells where its log ends.
+/// Makes a master the only voter. Without `force`, only reports where its log ends.
 pub(super) fn recover(path: &Path, force: bool) -> Result<()> {
-    let no_log = || refused(path, "has no master's log");
+    let no_log = || refused(path, "does not contain a master's log");
     if !path.is_dir() {
         return Err(no_log());
     }
@@ -35,28 +35,28 @@ pub(super) fn recover(path: &Path, force: bool) -> Result<()> {
     let log = StoredLog::exists(&config).then(|| StoredLog::open_or_join(&config)).transpose()?;
     let mut log = log.filter(|log| !log.is_blank()).ok_or_else(no_log)?;
     if log.is_only_of(config.node) {
-        return Err(refused(path, "is that of its cluster's only master already"));
+        return Err(refused(path, "already belongs to its cluster's only master"));
     }
     let Position { term, index } = log.last();
     let end = format!("the log up to term {term}, index {index}");
     if !force {
-        let text = "--force makes it the only master, and loses what others have beyond that";
+        let text = "--force makes it the only master and discards any later entries of the others";
         return Err(refused(path, &format!("has {end}: {text}")));
     }
     log.force(config.node, config.clock.now_ms())?;
-    write_results(format!("{} is the only master now, with {end}\n", path.display()).as_bytes())
+    write_results(format!("{} is now the only master, with {end}\n", path.display()).as_bytes())
 }
 
-/// Gives a directory the log of a backup, unless it has one of any use.
+/// Restores a backup into a directory that has no usable log.
 pub(super) fn restore(file: &Path, path: &Path) -> Result<()> {
     let backup = Backup::read(file)?;
     let (mut data, config) = open(path)?;
     if data.identity().cluster_id.is_some_and(|own| own != backup.cluster_id) {
-        return Err(refused(path, "belongs to another cluster than the backup"));
+        return Err(refused(path, "belongs to a different cluster than the backup"));
     }
     let mut log = match StoredLog::exists(&config).then(|| StoredLog::open_or_join(&config)) {
         Some(Ok(log)) if !log.is_blank() => {
-            return Err(refused(path, "has a log that is whole: restore into a new directory"));
+            return Err(refused(path, "has an intact log: restore into a new directory"));
         }
         None | Some(Err(FsError::Corrupt { .. })) => {
             StoredLog::set_aside(&config)?;

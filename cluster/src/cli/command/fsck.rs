@@ -1,4 +1,4 @@
-//! `rainstorm fs fsck`: whether the bytes of all files are there.
+//! `rainstorm fs fsck`: verifies the replicas of all chunks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,22 +14,22 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::progress::Meter;
 
-/// Chunks that are read at a time, on all nodes.
+/// The number of chunks verified in one round.
 const CHUNKS_TOGETHER: usize = 256;
 
-/// What was found out.
+/// The results of a check.
 #[derive(Debug, Default)]
 struct Found {
-    /// Files whose bytes are not in the masters' log.
+    /// The chunks of each file that is not stored inline on the masters.
     files: BTreeMap<String, Vec<HeldChunk>>,
-    /// Chunks by the number of nodes that have them whole.
+    /// The number of intact replicas of each chunk.
     copies: BTreeMap<Bytes, usize>,
 }
 
-/// Has all nodes read the chunks of the files below a path, and tells what is missing.
+/// Verifies the chunks of the files below `path` on all nodes, and prints a summary.
 ///
 /// # Errors
-/// Where part of a file is nowhere.
+/// If a chunk has no intact replica.
 pub(super) async fn check(
     store: &RemoteStore,
     path: &Path,
@@ -73,10 +73,10 @@ pub(super) async fn check(
     match lost.first() {
         None => Ok(()),
         Some(path) if lost.len() == 1 => {
-            Err(CliError::new(format!("parts of /{path} are on no node that answers")))
+            Err(CliError::new(format!("/{path} has chunks with no reachable replica")))
         }
         Some(path) => Err(CliError::new(format!(
-            "parts of {} files are on no node that answers, of /{path} first",
+            "{} files have chunks with no reachable replica; the first is /{path}",
             lost.len()
         ))),
     }

@@ -1,4 +1,4 @@
-//! `rainstorm jobs` and `rainstorm cancel`.
+//! `rainstorm jobs`, `savepoint` and `cancel`.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_running;
 
-/// Lists jobs, newest first, tells more of one, or removes what is kept of one.
+/// Lists jobs, newest first, or shows or removes one job.
 pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     if let Some(JobsCommand::Remove { name, target }) = &jobs.command {
         return remove(name, target, context).await;
@@ -49,23 +49,26 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
         reply.map_err(|status| CliError::status(&status))
     };
     let reply = context.interrupt.begin().or_interrupted(list).await?.into_inner();
-    let failed = |error: ArrowError| CliError::failed("show jobs", &error);
+    let failed = |error: ArrowError| CliError::failed("cannot show jobs", &error);
     if let Some(name) = &jobs.job {
         let named = |job: &&Job| job.id == *name || job.name == *name;
         let job = reply.jobs.iter().find(named);
-        let job = job.ok_or_else(|| CliError::new(format!("there is no job {name}")))?;
+        let job = job.ok_or_else(|| CliError::new(format!("job {name} does not exist")))?;
         return tell(job, jobs.format);
     }
     let all = table(&reply.jobs).map_err(failed)?;
     let rows = if jobs.format == Format::Table { brief(&all).map_err(failed)? } else { all };
     write_pages(&show_batch(&rows, jobs.format)?)?;
     if reply.left_out > 0 {
-        complain(&format!("{} older ones are left out: jobs NAME shows them\n", reply.left_out));
+        complain(&format!(
+            "{} older jobs are not shown; use `rainstorm jobs NAME`\n",
+            reply.left_out
+        ));
     }
     Ok(())
 }
 
-/// Takes a savepoint of a job and prints where it is, or removes one.
+/// Takes a savepoint and prints its path, or removes a savepoint.
 pub(crate) async fn savepoint(savepoint: &Savepoint, context: &Context) -> Result<()> {
     if let Some(path) = &savepoint.remove {
         let remove = async {
@@ -84,9 +87,9 @@ pub(crate) async fn savepoint(savepoint: &Savepoint, context: &Context) -> Resul
     write_results(format!("{}\n", saved.path).as_bytes())
 }
 
-/// Tells of one job, with its checkpoints.
+/// Prints the details of one job, with its checkpoints.
 fn tell(job: &Job, format: Format) -> Result<()> {
-    let failed = |error: ArrowError| CliError::failed("show a job", &error);
+    let failed = |error: ArrowError| CliError::failed("cannot show a job", &error);
     let all = table(std::slice::from_ref(job)).map_err(failed)?;
     if format != Format::Table {
         return write_pages(&show_batch(&all, format)?);
@@ -100,7 +103,7 @@ fn tell(job: &Job, format: Format) -> Result<()> {
             if job.restarts == 1 { "once".to_owned() } else { format!("{} times", job.restarts) };
         let causes = job.restart_causes.join("\n  ");
         let causes = rainstorm_engine::escape::text(&causes);
-        text.extend(format!("started again {times}, lately for:\n  {causes}\n").bytes());
+        text.extend(format!("restarted {times}; recent causes:\n  {causes}\n").bytes());
     }
     text.extend(show_batch(&checkpoints(job).map_err(failed)?, format)?);
     write_pages(&text)
@@ -131,7 +134,7 @@ fn checkpoints(job: &Job) -> Result<RecordBatch, ArrowError> {
     ])
 }
 
-/// Forgets the jobs of a name and deletes their checkpoints.
+/// Removes the jobs with this name, and their checkpoints.
 async fn remove(name: &str, target: &Target, context: &Context) -> Result<()> {
     let remove = async {
         let mut client = reach_running(target, context).await?.client;
@@ -193,8 +196,8 @@ fn table(jobs: &[Job]) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_new(schema, columns.into_iter().map(|(_, _, column)| column).collect())
 }
 
-/// Returns what people look for first, in few enough columns for a terminal of 80 places: without
-/// what is the same as the id, empty or zero, and with times in seconds.
+/// Selects the columns that fit an 80-column terminal. Omits columns that repeat the id or are all
+/// empty or zero, and rounds times to seconds.
 fn brief(all: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     let column = |name: &str| all.column_by_name(name).map(Arc::clone);
     let seconds = DataType::Timestamp(TimeUnit::Second, None);

@@ -1,4 +1,4 @@
-//! `rainstorm local`: a master, and workers as processes of their own.
+//! `rainstorm local`: a cluster of processes on this machine.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -21,17 +21,18 @@ use crate::cli::execute::complain;
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
 
-/// How long a worker may take to end before it is killed: its tasks are cancelled by then, and what
-/// was acknowledged is on disk.
+/// How long a process may take to exit before it is killed. Its tasks are already cancelled, and
+/// all acknowledged writes are on disk.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long jobs may take to stop before their workers are: a worker that does not answer would be
-/// waited for.
+/// How long jobs may take to cancel. Without a limit, an unresponsive worker would block shutdown.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long jobs are waited for once all workers are gone: longer than a silent worker takes to be dead.
+/// How long to wait for jobs to fail after all workers have exited. This is longer than the failure
+/// detector takes to declare a worker dead.
 const LOSS_PATIENCE: Duration = Duration::from_secs(8);
 
-/// Runs a cluster of processes until it is asked to stop. Its master is this one, unless there are several.
+/// Runs a cluster until it is interrupted. A single master runs in this process; several masters
+/// run as child processes.
 pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     check_listen(local.listen, None, context)?;
     local.memory.apply();
@@ -60,7 +61,8 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     let addresses = [node.address().to_owned()];
     let result = serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
     if let Some(master) = node.master().filter(|_| result.is_err() && workers.is_empty()) {
-        // Jobs fail by the loss of their workers, which says more than that they were cancelled.
+        // Let the jobs fail from the loss of their workers, which is more informative than
+        // "cancelled".
         let failed = tokio::time::timeout(LOSS_PATIENCE, master.jobs_ended());
         let _ = operation.or_interrupted(async { Ok(failed.await) }).await;
     }
@@ -72,8 +74,8 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     result
 }
 
-/// Starts masters as processes, the first of which begins the cluster or goes on with it. Returns where they
-/// listen.
+/// Starts the master processes and returns their addresses. The first creates or reopens the
+/// cluster, and the others join it.
 async fn start_masters(
     local: &Local,
     context: &Context,
@@ -100,7 +102,7 @@ async fn start_masters(
         }
         let (master, address) = spawn(context, &arguments, stdout)?;
         masters.push(master);
-        let ended = |_| CliError::new("a master process ended before it was ready");
+        let ended = |_| CliError::new("a master process exited before it was ready");
         let line = address.await.map_err(ended)?;
         addresses.push(line.trim_start_matches("master ").trim_end().to_owned());
     }
@@ -135,7 +137,7 @@ async fn serve(
     }
     let all_ready = async {
         for is_ready in ready {
-            let ended = |_| CliError::new("a worker process ended before it was ready");
+            let ended = |_| CliError::new("a worker process exited before it was ready");
             is_ready.await.map_err(ended)?;
         }
         Ok(())
@@ -146,13 +148,13 @@ async fn serve(
     }
     drop(first_lines);
     let (workers_text, slots_text) = (count(local.workers, "worker"), count(slots, "slot"));
-    complain(&format!("{workers_text} with {slots_text} each; Ctrl-C ends all\n"));
+    complain(&format!("{workers_text} with {slots_text} each; press Ctrl-C to stop\n"));
     let mut numbers: Vec<_> = (1..=local.workers).collect();
     loop {
         let mut ends =
             workers.iter_mut().map(|worker| Box::pin(worker.child.wait())).collect::<Vec<_>>();
         if ends.is_empty() {
-            return Err(CliError::new("all workers have ended"));
+            return Err(CliError::new("all workers have exited"));
         }
         let (status, index) = tokio::select! {
             () = operation.interrupted() => break,
@@ -161,40 +163,42 @@ async fn serve(
         drop(ends);
         let _ = tokio::time::timeout(STOP_TIMEOUT, workers.remove(index).output).await;
         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-        complain(&format!("warning: worker-{} ended: {status}\n", numbers.remove(index)));
+        complain(&format!("warning: worker-{} exited: {status}\n", numbers.remove(index)));
     }
     complain("stopping\n");
     Ok(())
 }
 
-/// Returns a number of things in words.
+/// Formats a count with its singular or plural noun.
 fn count(number: u32, thing: &str) -> String {
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 
-/// A process of the cluster.
+/// A child process that runs a node.
 struct Process {
     child: Child,
-    /// Open for as long as the process is to live. Kept apart from the child, for waiting for a
-    /// child closes its input.
+    /// The process exits when this closes. It is stored separately because `Child::wait` would
+    /// close it.
     stdin: ChildStdin,
-    /// Hands on what it writes.
+    /// The task that forwards the process's standard output.
     output: JoinHandle<()>,
 }
 
-/// Starts a node; the receiver gets its first line when it serves, and is closed where it ends before that.
+/// Starts a node. The receiver gets the line that it prints when it is ready, and is closed if it
+/// exits before that.
 fn spawn(
     context: &Context,
     arguments: &[OsString],
     stdout: &Arc<Mutex<Stdout>>,
 ) -> Result<(Process, oneshot::Receiver<String>)> {
-    let failed = |error| CliError::io("start a process", error);
+    let failed = |error| CliError::io("cannot start a process", error);
     let mut command = this_program(context).map_err(failed)?;
     command.args(arguments).arg("--end-with-stdin");
     if let Some(key) = &context.key {
         command.arg("--cluster-key-file").arg(key.file());
     }
-    // Ctrl-C reaches the whole group; only the parent is to hear it and ends the rest in order.
+    // Ctrl-C signals the whole process group. Only the parent should get it, so that it can stop
+    // the children in order.
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().map_err(failed)?;
     let stdin = child.stdin.take().expect("its input is piped");
@@ -204,16 +208,16 @@ fn spawn(
     Ok((Process { child, stdin, output }, is_ready))
 }
 
-/// Returns a command that starts this program anew, without arguments yet.
+/// Returns a command that starts another process of this program.
 pub(crate) fn this_program(context: &Context) -> std::io::Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(&context.child_prefix as &[OsString]);
     Ok(command)
 }
 
-/// Takes the line that tells that a worker serves, and hands each further one, such as the rows
-/// of a print sink, on as a whole. Where nobody reads them they are read all the same: a worker
-/// whose output is closed would fail its tasks.
+/// Sends a node's first line to `ready`, and forwards each later line whole, such as the rows of a
+/// print sink. Reading continues if standard output is closed, because a worker whose output is
+/// closed would fail its tasks.
 async fn hand_on(
     mut lines: BufReader<ChildStdout>,
     ready: oneshot::Sender<String>,
@@ -236,12 +240,12 @@ async fn hand_on(
     }
 }
 
-/// Ends a process, cleanly if it does.
+/// Stops a process, and kills it if it does not exit in time.
 async fn stop(process: Process) {
     let Process { mut child, stdin, output } = process;
     drop(stdin);
     if tokio::time::timeout(STOP_TIMEOUT, child.wait()).await.is_err() {
-        // Where it cannot be killed it has ended.
+        // Killing fails only if it has already exited.
         let _ = child.kill().await;
     }
     let _ = tokio::time::timeout(STOP_TIMEOUT, output).await;

@@ -1,4 +1,4 @@
-//! `rainstorm masters`: who keeps the cluster's files and jobs.
+//! `rainstorm masters`: lists and changes the Raft group of masters, and backs up its metadata.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -31,12 +31,12 @@ use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
 use crate::cli::reach::reach_leader;
 
-/// How long a change of the masters may have to wait, for another one or for a learner to catch up.
+/// How long a configuration change may wait for an earlier change, or for a learner to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_mins(1);
-/// Time between two tries.
+/// Delay between two attempts.
 const CHANGE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Lists the masters, changes who they are, or saves and restores what they know.
+/// Runs `rainstorm masters` or one of its subcommands.
 pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> {
     let reach = async |target| {
         let (channel, members) = reach_leader(target, context).await?;
@@ -57,7 +57,7 @@ pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> 
             MastersCommand::Recover { force, directory } => recover(&directory.data, *force),
             MastersCommand::Backup { file, force: false, .. } if file.exists() => {
                 Err(CliError::new(format!(
-                    "{} exists already: replace it with --force",
+                    "{} already exists: use --force to overwrite it",
                     file.display()
                 )))
             }
@@ -70,7 +70,7 @@ pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> 
     context.interrupt.begin().or_interrupted(work).await
 }
 
-/// The master that leads, and all nodes.
+/// A connection to the leader, and the member list.
 struct Leader {
     client: MastersClient<Connection>,
     members: Vec<MemberStatus>,
@@ -80,11 +80,11 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
     let reply = client.describe(DescribeRequest {}).await;
     let reply = reply.map_err(|status| CliError::status(&status))?.into_inner();
     let rows = table(&reply, &members);
-    let rows = rows.map_err(|error| CliError::failed("show masters", &error))?;
+    let rows = rows.map_err(|error| CliError::failed("cannot show masters", &error))?;
     write_pages(&show_batch(&rows, masters.format)?)?;
     let votes = reply.masters.iter().filter(|master| master.votes).count();
     if masters.format == Format::Table && votes == 1 && reply.masters.len() == 2 {
-        complain("of two masters one decides; with a third, any of them may be gone\n");
+        complain("only one of two masters votes; add a third to tolerate a failure\n");
     }
     let member = |master: &MasterStatus| members.iter().find(|it| it.uuid == text_of(&master.node));
     let is_alive = |master: &MasterStatus| member(master).is_some_and(|it| it.state == "alive");
@@ -94,7 +94,7 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
         && let Some(MemberStatus { name, .. }) = spare.and_then(member)
     {
         complain(&format!(
-            "a voter is gone; if it stays so, `rainstorm masters add {name}` replaces it\n"
+            "a voter is down; if it is lost, replace it with `rainstorm masters add {name}`\n"
         ));
     }
     Ok(())
@@ -130,7 +130,7 @@ fn text_of(node: &Bytes) -> String {
     Uuid::from_slice(node).map(|node| node.to_string()).unwrap_or_default()
 }
 
-/// Takes a master out that does not come back.
+/// Removes a master that is permanently lost.
 async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()> {
     let reply = client.describe(DescribeRequest {}).await;
     let reply = reply.map_err(|status| CliError::status(&status))?.into_inner();
@@ -138,30 +138,30 @@ async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()
     let is_meant = |member: &&MemberStatus| {
         (member.name == name || member.uuid == name) && masters.contains(&member.uuid)
     };
-    // One that has taken the name of another which is gone is not meant.
+    // If a new master has reused the name of a lost one, choose the lost one.
     let found = members.iter().filter(is_meant).min_by_key(|member| member.state == "alive");
     let uuid = found.map_or(name, |member| &member.uuid);
     let node = Uuid::parse_str(uuid).map_err(|_| {
-        CliError::new(format!("there is no master {name}; see `rainstorm masters`"))
+        CliError::new(format!("master {name} does not exist; see `rainstorm masters`"))
     })?;
     if found.is_some_and(|member| member.state == "alive") {
         return Err(CliError::new(format!(
-            "master {name} is running: stop it first, or it would be taken in again"
+            "master {name} is running: stop it first, or it will rejoin"
         )));
     }
     change(async || client.remove(RemoveRequest { node: wire::bytes(node) }).await).await?;
-    // One more change makes the number of voters odd again.
+    // The leader makes a second change, so that the number of voters is odd again.
     change(async || {
         let masters = client.describe(DescribeRequest {}).await?.into_inner().masters;
         let is_odd = masters.iter().filter(|master| master.votes).count() % 2 == 1;
         is_odd
             .then_some(())
-            .ok_or_else(|| Status::unavailable("an even number of masters still votes"))
+            .ok_or_else(|| Status::unavailable("the number of voters is still even"))
     })
     .await
 }
 
-/// Has a master vote that runs.
+/// Promotes a running master to a voter.
 async fn add(Leader { mut client, members }: Leader, name: &str) -> Result<()> {
     let is_meant = |member: &&MemberStatus| {
         (member.name == name || member.uuid == name)
@@ -174,7 +174,7 @@ async fn add(Leader { mut client, members }: Leader, name: &str) -> Result<()> {
     change(async || client.add(AddRequest { node: wire::bytes(node) }).await).await
 }
 
-/// Asks for a change of the masters until the leader is ready for it.
+/// Retries a configuration change until the leader is ready for it.
 async fn change<T>(mut ask: impl AsyncFnMut() -> Result<T, Status>) -> Result<()> {
     let deadline = SystemClock.instant() + CHANGE_TIMEOUT;
     loop {
@@ -197,8 +197,9 @@ async fn backup(Leader { client, members }: Leader, file: &Path, context: &Conte
     let (caller, clock) =
         (Caller::of_command(context.key.clone()), Arc::new(SystemClock) as ClockRef);
     let cluster = find_cluster(&addresses, None, &caller, &clock).await;
-    let cluster =
-        cluster.map_err(|(node, reason)| CliError::new(format!("{node} says: {reason}")))?;
+    let cluster = cluster.map_err(|(node, reason)| {
+        CliError::new(format!("cannot get the cluster id from {node}: {reason}"))
+    })?;
     let backup = Backup::take(client, cluster.cluster_id).await?;
     let text = format!("saved {}\n", backup.describe());
     backup.write(file)?;

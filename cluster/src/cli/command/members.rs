@@ -20,7 +20,7 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Format, show_batch, write_pages, write_results, write_screen};
 use crate::cli::reach::{add_admin_states, reach_any, reach_running};
 
-/// Time between two looks at the list while it is watched.
+/// How often `--watch` polls the member list.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Lists the nodes of a cluster, once or whenever something changes.
@@ -37,7 +37,7 @@ pub(crate) async fn members(members: &Members, context: &Context) -> Result<()> 
             list = list(&mut node, context) => list?,
             () = operation.interrupted() => return Ok(()),
         };
-        // How long answers take changes all the time.
+        // Round-trip times change constantly, so they do not count as a change.
         let without_times = |list: &[MemberStatus]| -> Vec<_> {
             let timeless =
                 |it: &MemberStatus| MemberStatus { rtt_ms: None, since_ms: 0, ..it.clone() };
@@ -69,13 +69,13 @@ async fn list(
 }
 
 fn text_of(members: &[MemberStatus], format: Format) -> Result<Vec<u8>> {
-    let failed = |error: ArrowError| CliError::failed("show members", &error);
+    let failed = |error: ArrowError| CliError::failed("cannot show members", &error);
     let rows = if format == Format::Table { brief(members) } else { table_of_members(members) };
     show_batch(&rows.map_err(failed)?, format)
 }
 
-/// Returns what fits a terminal of 80 places. What was asked of a node that is there stands in the
-/// place of its state.
+/// Selects the columns that fit an 80-column terminal. A live node's administrative state replaces
+/// its membership state.
 fn brief(members: &[MemberStatus]) -> Result<RecordBatch, ArrowError> {
     let mut members = members.to_vec();
     for member in &mut members {
@@ -97,7 +97,7 @@ fn brief(members: &[MemberStatus]) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_from_iter(columns)
 }
 
-/// Moves what runs on a node to others.
+/// Moves all tasks off a node.
 pub(crate) async fn drain(drain: &Drain, context: &Context) -> Result<()> {
     let moved = async {
         let mut client = reach_running(&drain.target, context).await?.client;
@@ -109,10 +109,10 @@ pub(crate) async fn drain(drain: &Drain, context: &Context) -> Result<()> {
         return Ok(());
     }
     let jobs = remaining.join(", ");
-    Err(CliError::new(format!("still on {}, with nowhere to go: {jobs}", drain.node)))
+    Err(CliError::new(format!("no other worker can take these jobs from {}: {jobs}", drain.node)))
 }
 
-/// Has nothing done about a node's silence for a while.
+/// Suspends failover for a node.
 pub(crate) async fn maintenance(maintenance: &Maintenance, context: &Context) -> Result<()> {
     let maintain = async {
         let mut client = reach_running(&maintenance.target, context).await?.client;

@@ -1,4 +1,4 @@
-//! `rainstorm ring`, `decommission` and `fs locate`: on which nodes the bytes of files are.
+//! `rainstorm ring`, `decommission`, `fs locate`, `fs df` and `fs cache`: where chunks are stored.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,18 +31,18 @@ use crate::cli::output::{Format, show_batch, write_pages};
 use crate::cli::progress::Meter;
 use crate::cli::reach::reach_leader;
 
-/// How long a node may take to say what it has.
+/// How long a node may take to report its storage statistics.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time between two looks at a node that is to have nothing any more.
+/// How often a node is polled while it is being decommissioned.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// After so many looks without an answer a node is taken for gone.
+/// The number of consecutive unanswered polls after which a node is considered gone.
 const SILENT_MAX: usize = 6;
-/// After so many in which nothing has moved, people are told why.
+/// The number of polls without progress after which the cause is reported.
 const STILL_MAX: usize = 20;
-/// Chunks in one question: each is read.
+/// The maximum number of chunks per verification request. The node reads each of them.
 const CONFIRMED_MAX: usize = 64;
 
-/// The nodes of a cluster, and who has chunks.
+/// The ring layout and the member list, as fetched from the leader.
 pub(super) struct Known {
     leader: ChunksClient<Connection>,
     masters: MastersClient<Connection>,
@@ -59,14 +59,14 @@ impl Known {
         let epoch = masters.epoch(EpochRequest {}).await;
         let epoch = epoch.map_err(|status| CliError::status(&status))?.into_inner();
         let epoch = epoch_from_wire(epoch)
-            .ok_or_else(|| CliError::new("the master's answer makes no sense".to_owned()))?;
+            .ok_or_else(|| CliError::new("the master sent a malformed ring layout".to_owned()))?;
         let caller = Caller::of_command(context.key.clone());
         Ok(Self { leader, masters, members, epoch, caller })
     }
 
     fn member(&self, node: Uuid) -> Option<&MemberStatus> {
         let uuid = node.to_string();
-        // A node that has started anew is listed once more.
+        // A node that has restarted is listed once per incarnation.
         let mut found: Vec<_> = self.members.iter().filter(|member| member.uuid == uuid).collect();
         found.sort_by_key(|member| member.state != "alive");
         found.first().copied()
@@ -79,10 +79,10 @@ impl Known {
         match found[..] {
             [node] => Ok(node),
             [] => Err(CliError::new(format!(
-                "there is no node {text} with files; see `rainstorm ring`"
+                "storage node {text} does not exist; see `rainstorm ring`"
             ))),
             _ => Err(CliError::new(format!(
-                "there are {} nodes {text}: say which by its uuid, as in `rainstorm ring`",
+                "{} nodes are named {text}: specify a uuid from `rainstorm ring`",
                 found.len()
             ))),
         }
@@ -97,19 +97,19 @@ impl Known {
         dial::connection(&member.address, &self.caller).ok().map(ChunksClient::new)
     }
 
-    /// Returns on how many nodes a chunk is to be.
+    /// Returns the number of replicas that each chunk should have.
     pub(super) fn copies(&self) -> usize {
         let active = self.epoch.nodes.values().filter(|node| node.owns());
         self.epoch.replicas.min(active.count())
     }
 
-    /// Returns of what chunks a file is made; none where the masters have it whole.
+    /// Returns a file's chunks. A file that is stored inline on the masters has none.
     pub(super) async fn chunks_of(&mut self, path: &str) -> Result<Vec<HeldChunk>> {
         let located = self.masters.locate(LocateRequest { path: path.to_owned() }).await;
         Ok(located.map_err(|status| CliError::status(&status))?.into_inner().chunks)
     }
 
-    /// Returns what a node has, if it answers.
+    /// Returns a node's storage statistics, or `None` if it does not respond.
     async fn stock(&self, node: Uuid) -> Option<DescribeReply> {
         let mut client = self.client(node)?;
         let answer =
@@ -118,7 +118,7 @@ impl Known {
     }
 }
 
-/// Lists the nodes that have chunks.
+/// Lists the storage nodes.
 pub(crate) async fn ring(ring: &Ring, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
     let work = async {
@@ -126,7 +126,7 @@ pub(crate) async fn ring(ring: &Ring, context: &Context) -> Result<()> {
         let nodes = known.epoch.nodes.keys();
         let stocks = futures::future::join_all(nodes.map(|node| known.stock(*node))).await;
         let rows = table(&known, &stocks);
-        let rows = rows.map_err(|error| CliError::failed("show the ring", &error))?;
+        let rows = rows.map_err(|error| CliError::failed("cannot show the ring", &error))?;
         write_pages(&show_batch(&rows, ring.format)?)
     };
     operation.or_interrupted(work).await
@@ -139,7 +139,7 @@ fn table(known: &Known, stocks: &[Option<DescribeReply>]) -> Result<RecordBatch,
     let names = nodes().map(|(node, _)| known.name(*node));
     let member_state = |uuid| known.member(uuid).map_or("gone", |member| &*member.state);
     let states = nodes().map(|(uuid, node)| match node.state {
-        // It will be down before long.
+        // The ring has not marked it down yet.
         State::Active if member_state(*uuid) != "alive" => member_state(*uuid),
         State::Active => "active",
         State::Down => "down",
@@ -161,10 +161,10 @@ fn table(known: &Known, stocks: &[Option<DescribeReply>]) -> Result<RecordBatch,
     ])
 }
 
-/// A column of what nodes tell of themselves.
+/// A column of per-node statistics: its name and how to compute it.
 type Figure = (&'static str, fn(&DescribeReply) -> u64);
 
-/// What `fs df` shows.
+/// The columns of `fs df`.
 pub(super) const DISKS: &[Figure] = &[
     ("bytes", |it| it.bytes),
     ("bytes_free", |it| it.available_bytes),
@@ -172,7 +172,7 @@ pub(super) const DISKS: &[Figure] = &[
     ("percent_full", |it| 100 - percent(it.available_bytes, it.total_bytes)),
 ];
 
-/// What `fs cache` shows.
+/// The columns of `fs cache`.
 pub(super) const CACHES: &[Figure] = &[
     ("bytes", |it| it.cache_bytes),
     ("hits", |it| it.cache_hits),
@@ -184,7 +184,7 @@ fn percent(part: u64, all: u64) -> u64 {
     (100 * part / all.max(1)).min(100)
 }
 
-/// Shows figures of each node; none of one that does not answer.
+/// Prints statistics of each node. A node that does not respond has NULLs.
 pub(super) async fn figures(
     figures: &[Figure],
     format: Format,
@@ -201,7 +201,7 @@ pub(super) async fn figures(
         [("name", Arc::new(names) as ArrayRef)].into_iter().chain(columns),
     );
     write_pages(&show_batch(
-        &rows.map_err(|error| CliError::failed("show nodes", &error))?,
+        &rows.map_err(|error| CliError::failed("cannot show nodes", &error))?,
         format,
     )?)
 }
@@ -210,12 +210,12 @@ fn numbers(stocks: &[Option<DescribeReply>], get: fn(&DescribeReply) -> u64) -> 
     Arc::new(stocks.iter().map(|stock| stock.as_ref().map(get)).collect::<UInt64Array>())
 }
 
-/// Shows on which nodes the chunks of a file are.
+/// Prints the nodes that store each chunk of a file.
 pub(crate) async fn locate(path: &str, target: &FsTarget, context: &Context) -> Result<()> {
     let mut known = Known::of(&target.into(), context).await?;
     let chunks = known.chunks_of(path).await?;
     if chunks.is_empty() {
-        complain(&format!("/{path} is so small that the masters have it whole\n"));
+        complain(&format!("/{path} has no chunks: small files are stored on the masters\n"));
         return Ok(());
     }
     let mut hops = Vec::with_capacity(chunks.len());
@@ -254,11 +254,11 @@ pub(crate) async fn locate(path: &str, target: &FsTarget, context: &Context) -> 
         ("missing_at", text(&lacking)),
         ("hops", Arc::new(UInt64Array::from(hops))),
     ]);
-    let rows = rows.map_err(|error| CliError::failed("show chunks", &error))?;
+    let rows = rows.map_err(|error| CliError::failed("cannot show chunks", &error))?;
     write_pages(&show_batch(&rows, Format::Table)?)
 }
 
-/// Returns for each node that answers which of some chunks it has whole.
+/// Returns, for each live node, the hashes of those `chunks` of which it has an intact replica.
 pub(super) async fn whole(known: &Known, chunks: &[HeldChunk]) -> BTreeMap<Uuid, Vec<Bytes>> {
     let mut whole = BTreeMap::new();
     for node in known.epoch.nodes.keys() {
@@ -274,7 +274,7 @@ pub(super) async fn whole(known: &Known, chunks: &[HeldChunk]) -> BTreeMap<Uuid,
     whole
 }
 
-/// Moves the chunks of a node to others, and waits until it has ended.
+/// Moves a node's chunks to other nodes, and waits until it has exited.
 pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
     let work = async {
@@ -283,9 +283,8 @@ pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Resu
         let request = DecommissionRequest { node: Bytes::copy_from_slice(uuid.as_bytes()) };
         let asked = known.masters.decommission(request).await;
         asked.map_err(|status| CliError::status(&status))?;
-        let text =
-            "others take its place, but keep its disk until `rainstorm fs fsck` finds all files";
-        let silent = || CliError::new(format!("{} does not answer: {text}", node.node));
+        let text = "other nodes will replace it; keep its disk until `rainstorm fs fsck` succeeds";
+        let silent = || CliError::new(format!("{} is not responding: {text}", node.node));
         dismiss(&known, uuid).await.ok_or_else(silent)?;
         while known.stock(uuid).await.is_some() {
             SystemClock.sleep(LOOK_INTERVAL).await;
@@ -295,7 +294,8 @@ pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Resu
     operation.or_interrupted(work).await
 }
 
-/// Waits until a node has no chunks, and lets it end. `None` where it falls silent before.
+/// Waits until a node has no chunks, then tells it to exit. Returns `None` if it stops responding
+/// before that.
 async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
     let (mut left, mut silent, mut still) = (known.stock(node).await?.bytes, 0, 0);
     let mut meter = Meter::new(format!("from {}", known.name(node)), Some(left));
@@ -310,7 +310,7 @@ async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
             (left, silent) = (stock.bytes, 0);
             match known.client(node)?.dismiss(DismissRequest {}).await {
                 Ok(reply) if reply.get_ref().ends => return Some(()),
-                // It may end faster than it answers.
+                // It may exit before it replies.
                 Err(_) if stock.chunks == 0 => return Some(()),
                 _ => {}
             }
@@ -320,11 +320,11 @@ async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
     None
 }
 
-/// Says which other nodes cannot take the chunks of one that leaves.
+/// Reports the nodes that cannot accept the chunks of the `leaving` node.
 async fn name_obstacles(known: &Known, leaving: Uuid) {
     for (node, _) in known.epoch.nodes.iter().filter(|(node, it)| **node != leaving && it.owns()) {
         let reason = match known.stock(*node).await {
-            None => "does not answer",
+            None => "is not responding",
             Some(DescribeReply { available_bytes, total_bytes, .. })
                 if rainstorm_sdfs::is_full(Space { available_bytes, total_bytes }) =>
             {

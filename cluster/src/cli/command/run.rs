@@ -12,11 +12,11 @@ use crate::cli::execute::{Screen, execute};
 use crate::cli::output::write_results;
 use crate::cli::reach::{reach_or_start, reach_running};
 
-/// The setting that --parallelism stands for.
+/// The setting behind `--parallelism`.
 const PARALLELISM: &str = "parallelism.default";
-/// The setting that --statement-timeout stands for.
+/// The setting behind `--statement-timeout`.
 const STATEMENT_TIMEOUT: &str = "statement-timeout";
-/// The setting that names a job unless --name does.
+/// The setting that names a job if `--name` is absent.
 const JOB_NAME: &str = "pipeline.name";
 
 /// Runs a script and shows its results.
@@ -44,7 +44,7 @@ pub(crate) async fn submit(submit: Submit, context: &Context) -> Result<()> {
 }
 
 fn request(file: &Path, job: &JobOptions, options: &ScriptOptions) -> Result<ExecuteRequest> {
-    let read = |error| CliError::io(format!("read {}", file.display()), error);
+    let read = |error| CliError::io(format!("cannot read {}", file.display()), error);
     let text = std::fs::read_to_string(file).map_err(read)?;
     let absolute = std::path::absolute(file).map_err(read)?;
     let directory = absolute.parent().map(Path::to_path_buf).unwrap_or_default();
@@ -58,7 +58,7 @@ fn request(file: &Path, job: &JobOptions, options: &ScriptOptions) -> Result<Exe
     })
 }
 
-/// Returns the command that goes on with what a command has begun.
+/// Returns the command line that resumes an interrupted command: the same, with `--restore`.
 pub(in crate::cli) fn go_on(words: impl Iterator<Item = String>) -> String {
     let mut command = Vec::new();
     let mut words = words.peekable();
@@ -74,7 +74,7 @@ pub(in crate::cli) fn go_on(words: impl Iterator<Item = String>) -> String {
     command.join(" ")
 }
 
-/// Writes a word as a shell takes it.
+/// Quotes a word for the shell.
 fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
@@ -83,8 +83,8 @@ fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Names the job after its script unless something else names it, so that a script that was
-/// interrupted finds its checkpoints again, and does not begin anew unasked.
+/// Names the job after its script, unless it already has a name. An interrupted script then finds
+/// its checkpoints, and does not silently start from the beginning.
 fn name_after(file: &Path, request: &mut ExecuteRequest) {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
@@ -94,7 +94,7 @@ fn name_after(file: &Path, request: &mut ExecuteRequest) {
     }
 }
 
-/// Makes a request of what a script is given; its text is still to be set.
+/// Builds a request template with a script's variables and settings.
 pub(crate) fn script_request(options: &ScriptOptions, directory: &Path) -> ExecuteRequest {
     let mut settings: HashMap<_, _> = options.settings.iter().cloned().collect();
     if let Some(parallelism) = options.parallelism {
@@ -113,9 +113,10 @@ pub(crate) fn script_request(options: &ScriptOptions, directory: &Path) -> Execu
     }
 }
 
-/// Returns the directory that paths of statements without a file are relative to.
+/// Returns the base directory for relative paths in statements that do not come from a file.
 pub(crate) fn current_directory() -> Result<PathBuf> {
-    std::env::current_dir().map_err(|error| CliError::io("find the current directory", error))
+    std::env::current_dir()
+        .map_err(|error| CliError::io("cannot find the current directory", error))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `rainstorm jobs NAME --sql`.
+//! `rainstorm jobs NAME --sql`: prints the SQL of a submitted job.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -13,14 +13,14 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::execute::complain;
 use crate::cli::output::write_results;
 
-/// Prints the SQL of a submitted script, and on standard error what else it was submitted with.
+/// Prints the SQL of a submitted script. Its settings and variables go to standard error.
 pub(super) async fn show_script(name: &str, target: &Target, context: &Context) -> Result<()> {
     let fetch = async {
         let target = FsTarget { master: target.master.clone(), data: target.data.clone() };
         let files = open(&target, false, context).await?;
         let found = JobRecords::new(&files.store()).read(name).await;
         let found = found.map(|record| record.submission.map(|submission| submission.request));
-        found.map_err(|error| CliError::failed(format!("read the SQL of {name}"), &error))
+        found.map_err(|error| CliError::failed(format!("cannot read the SQL of {name}"), &error))
     };
     let found = context.interrupt.begin().or_interrupted(fetch).await?;
     let ExecuteRequest { text, base_directory, settings, variables, .. } = found

@@ -1,4 +1,4 @@
-//! `rainstorm master` and `rainstorm worker`.
+//! `rainstorm master`, `worker` and `key`.
 
 use std::io::Read;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
 use crate::cli::reach::check_address;
 
-/// Serves as a master until it is asked to stop.
+/// Runs a master until it is stopped.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
     let Master {
         data,
@@ -65,16 +65,16 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
     refused.map_or(Ok(()), |refused| Err(CliError::from_error(&refused)))
 }
 
-/// Starts a master. While it leads, what was submitted goes on.
+/// Starts a master that resumes submitted jobs whenever it becomes the leader.
 ///
 /// # Errors
-/// Where it cannot be started.
+/// If the node fails to start.
 pub(crate) async fn lead(config: node::Config) -> Result<Node> {
     let config = node::Config { takes_up: true, ..config };
     Node::start(config).await.map_err(|error| CliError::from_error(&error))
 }
 
-/// Serves as a worker until it is asked to stop.
+/// Runs a worker until it is stopped.
 pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
     arguments.memory.apply();
     check_listen(arguments.listen, arguments.advertise.as_deref(), context)?;
@@ -88,7 +88,7 @@ pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
             if end == End::Asked {
-                complain("moving tasks to other workers; once more ends this one at once\n");
+                complain("moving tasks to other workers; interrupt again to exit immediately\n");
                 node.drain().await;
                 node.hand_over_files().await;
             }
@@ -101,7 +101,7 @@ pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
     refused.map_or(Ok(()), |refused| Err(CliError::from_error(&refused)))
 }
 
-/// Starts a worker in its directory, or in the first that is free.
+/// Starts a worker in its `--data` directory, or in the first unused default directory.
 async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> {
     let mut numbered = (1..).map(|number| Path::new(DATA).join(format!("worker-{number}")));
     let slots = arguments.slots.map_or_else(num_cores, |slots| slots as usize);
@@ -127,7 +127,7 @@ async fn join(arguments: Worker, context: &Context) -> Result<Node, StartError> 
     }
 }
 
-/// Where data is kept unless it is said.
+/// The default data directory.
 const DATA: &str = "./rainstorm-data";
 
 /// Returns how many cores this process may use.
@@ -135,11 +135,11 @@ pub(crate) fn num_cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-/// Refuses addresses that other machines could reach where there is no key, and such that tell nobody where
-/// the node is.
+/// Validates the listen and advertised addresses.
 ///
 /// # Errors
-/// See above.
+/// If a non-loopback address is used without a cluster key, or a wildcard address without
+/// `--advertise`.
 pub(crate) fn check_listen(
     listen: SocketAddr,
     advertise: Option<&str>,
@@ -155,28 +155,28 @@ pub(crate) fn check_listen(
     }
     if listen.ip().is_unspecified() && advertise.is_none() {
         return Err(CliError::new(format!(
-            "nobody finds a node at {listen}: say where it is with --advertise HOST:PORT"
+            "other nodes cannot connect to the wildcard address {listen}: add --advertise HOST:PORT"
         )));
     }
     Ok(())
 }
 
-/// Makes a key for a cluster and prints it.
+/// Generates a cluster key and prints it.
 pub(crate) fn key() -> Result<()> {
     let key = ClusterKey::generate().map_err(|error| CliError::from_error(&error))?;
     write_results(format!("{key}\n").as_bytes())
 }
 
-/// Why a node ends.
+/// Why a node stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// Somebody wants it, by Ctrl-C or a signal.
+    /// It received SIGINT or SIGTERM.
     Asked,
-    /// So does its parent.
+    /// Its parent process closed standard input.
     WithParent,
 }
 
-/// Returns when the user wants it, or standard input ends where that counts.
+/// Waits for a signal, or for the end of standard input if `end_with_stdin` is set.
 async fn wait_for_end(operation: &mut Operation, end_with_stdin: bool) -> End {
     tokio::select! {
         () = operation.interrupted() => End::Asked,
@@ -184,8 +184,8 @@ async fn wait_for_end(operation: &mut Operation, end_with_stdin: bool) -> End {
     }
 }
 
-/// Returns once standard input has ended: the parent process that held it open has died or wants
-/// this one to end.
+/// Waits until standard input closes, which means that the parent process has died or wants this
+/// process to exit.
 pub(crate) async fn stdin_ended() {
     let (ended, has_ended) = oneshot::channel();
     // A thread of its own: reading standard input cannot be cancelled.

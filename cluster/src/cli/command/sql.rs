@@ -13,11 +13,11 @@ use crate::cli::execute::Outcome;
 use crate::cli::repl;
 use crate::cli::session::{Handled, Pending, Session};
 
-/// Lines of standard input that are read ahead.
+/// The number of lines of standard input that are read ahead.
 const QUEUED_LINES: usize = 16;
 
-/// Runs statements in a session of their own on the shared catalog. This thread is blocked and must
-/// not be one of the runtime.
+/// Runs statements in a new session on the shared catalog. Blocks, so it must not be called on a
+/// runtime thread.
 pub(crate) fn sql(sql: Sql, context: &Context) -> Result<()> {
     if sql.texts.is_empty() && io::stdin().is_terminal() {
         return repl::run(sql, context);
@@ -33,7 +33,7 @@ pub(crate) fn sql(sql: Sql, context: &Context) -> Result<()> {
     result
 }
 
-/// Makes a request in a new session on the shared catalog; its text is still to be set.
+/// Builds a request template for a new session on the shared catalog.
 pub(crate) fn session_request(sql: &Sql) -> Result<ExecuteRequest> {
     let session = rainstorm_base::ids::unique_id().simple().to_string();
     Ok(ExecuteRequest {
@@ -45,7 +45,7 @@ pub(crate) fn session_request(sql: &Sql) -> Result<ExecuteRequest> {
     })
 }
 
-/// Runs a text and tells whether to go on.
+/// Runs `text` and returns whether to continue.
 fn handle(session: &mut Session<'_>, text: &str) -> Result<bool> {
     match session.handle(text) {
         Handled::Quit | Handled::Edit => Ok(false),
@@ -57,13 +57,14 @@ fn handle(session: &mut Session<'_>, text: &str) -> Result<bool> {
 fn run_stdin(session: &mut Session<'_>, context: &Context) -> Result<()> {
     let mut lines = read_lines();
     let mut pending = Pending::of_input();
-    // What is pressed between two statements counts, too.
+    // An interrupt between two statements must not be lost.
     let mut operation = context.interrupt.begin();
     loop {
         let next = operation.or_interrupted(async { Ok(lines.recv().await) });
         let (text, last) = match context.runtime.block_on(next)? {
             Some(line) => {
-                let line = line.map_err(|error| CliError::io("read standard input", error))?;
+                let line =
+                    line.map_err(|error| CliError::io("cannot read standard input", error))?;
                 (pending.push(&line), false)
             }
             None => (pending.take(), true),

@@ -1,4 +1,4 @@
-//! `rainstorm jobs --watch`.
+//! `rainstorm jobs --watch`: a live view of operator metrics.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -16,11 +16,11 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_screen;
 use crate::cli::reach::reach_running;
 
-/// Time between two screens.
+/// The refresh interval.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a job stays on the screen after its end, in milliseconds.
+/// How long a job stays on the screen after it ends, in milliseconds.
 const ENDED_MS: i64 = 60_000;
-/// Places for the name of an operator.
+/// The width of the operator column.
 const NAME_WIDTH: usize = 25;
 /// The columns with their widths. Those that do not fit are left out, from the right.
 const COLUMNS: [(&str, usize); 11] = [
@@ -37,7 +37,7 @@ const COLUMNS: [(&str, usize); 11] = [
     ("bytes out/s", 13),
 ];
 
-/// Shows jobs and their operators anew each second, until it is interrupted.
+/// Redraws jobs and their operators every second, until it is interrupted.
 pub(super) async fn watch(jobs: &Jobs, context: &Context) -> Result<()> {
     match context.interrupt.begin().or_interrupted(show(jobs, context)).await {
         Err(CliError::Interrupted) => Ok(()),
@@ -55,7 +55,7 @@ async fn show(arguments: &Jobs, context: &Context) -> Result<()> {
             Ok(reply) => {
                 let jobs = reply.into_inner().jobs;
                 if let (Some(name), []) = (&arguments.job, &*jobs) {
-                    return Err(CliError::new(format!("there is no job {name}")));
+                    return Err(CliError::new(format!("job {name} does not exist")));
                 }
                 let size = terminal_size::terminal_size().filter(|_| is_terminal);
                 let size = size.map(|(width, height)| (width.0.into(), height.0.into()));
@@ -64,14 +64,14 @@ async fn show(arguments: &Jobs, context: &Context) -> Result<()> {
                 write_screen(&text)?;
                 before = jobs;
             }
-            // Another master may lead by now.
+            // The leader may have changed.
             Err(_) => client = reach_running(&arguments.target, context).await?.client,
         }
         SystemClock.sleep(INTERVAL).await;
     }
 }
 
-/// Writes what jobs have done since the screen `before`.
+/// Renders one screen. Rates are relative to the sample `before`.
 fn screen(
     jobs: &[Job],
     before: &[Job],
@@ -99,11 +99,11 @@ fn screen(
         lines.push(String::new());
     }
     if lines.is_empty() {
-        lines.push("no job runs".to_owned());
+        lines.push("no jobs are running".to_owned());
     }
     if lines.len() >= height {
         lines.truncate(height.saturating_sub(2));
-        lines.push("… `jobs --watch JOB` shows one alone".to_owned());
+        lines.push("… use `jobs --watch JOB` to show a single job".to_owned());
     }
     lines.iter().flat_map(|line| line.chars().take(width).chain(['\n'])).collect()
 }
@@ -131,7 +131,7 @@ fn operators(
     lines
 }
 
-/// The time between two screens, as all tasks of a stage have spent it together.
+/// The time between two samples, summed over all tasks of a stage.
 struct Period {
     tasks: usize,
     total_ns: u64,
@@ -175,7 +175,7 @@ fn line(name: &str, cells: [String; COLUMNS.len()], width: usize) -> String {
     line
 }
 
-/// Writes how far a watermark is behind the clock.
+/// Formats a watermark's lag behind the wall clock.
 fn lag(ms: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min")];
     match units.into_iter().find(|(unit, _)| ms.abs() >= 2 * unit) {
@@ -188,7 +188,7 @@ fn lag(ms: i64) -> String {
 mod tests {
     use super::*;
 
-    /// A job of two tasks after some seconds, in each of which they take more rows than in the one before.
+    /// Returns a job with two tasks after `seconds`. Its input rate grows every second.
     fn job(seconds: u64) -> Job {
         let quarter_ns = seconds * 250_000_000;
         let operator = OperatorMeasures {

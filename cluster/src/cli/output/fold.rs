@@ -1,4 +1,4 @@
-//! The final rows of a changelog: what is left once everything that was taken back is gone.
+//! Folds a changelog into its final rows by applying the retractions.
 
 use std::collections::HashMap;
 
@@ -16,27 +16,26 @@ use rainstorm_proto::client::RowsStarted;
 /// The number of changes below which retracted rows are not worth dropping.
 const COMPACTION_ROWS: usize = 1 << 16;
 
-/// Collects the rows of a bounded result. Rows that are never taken back cost nothing but the
-/// memory that they lie in.
+/// Collects the rows of a bounded result. An append-only result is stored without an index.
 pub(crate) struct Fold {
     schema: SchemaRef,
     batches: Vec<RecordBatch>,
     changes: Option<Changes>,
 }
 
-/// The rows that stand, of a result that takes rows back.
+/// The multiplicity of each distinct row of a result with retractions.
 struct Changes {
     converter: RowConverter,
-    /// Where each row lies in `slots`.
+    /// Each row's index in `slots`.
     index: HashMap<OwnedRow, usize>,
-    /// A row's place in the batches, and how often it stands; in order of first appearance.
+    /// Each row's batch, position and multiplicity, in order of first appearance.
     slots: Vec<(usize, usize, i64)>,
-    /// How many more changes are taken before retracted rows are dropped.
+    /// How many more changes are accepted before the next compaction.
     room: usize,
 }
 
 impl Fold {
-    /// Makes an empty fold of rows with these columns.
+    /// Creates an empty fold.
     pub(crate) fn new(schema: SchemaRef, retracts: bool) -> Result<Self, ArrowError> {
         let changes = if retracts {
             let fields =
@@ -54,7 +53,7 @@ impl Fold {
         Ok(Self { schema, batches: Vec::new(), changes })
     }
 
-    /// Adds rows; `weights` has -1 for each that is taken back.
+    /// Adds rows. A weight of -1 marks a retraction.
     pub(crate) fn push(
         &mut self,
         rows: RecordBatch,
@@ -70,7 +69,7 @@ impl Fold {
         Ok(())
     }
 
-    /// Returns the rows that stand so far, with all their columns.
+    /// Returns the current rows, with all their columns.
     pub(crate) fn standing(&self) -> Result<RecordBatch, ArrowError> {
         match &self.changes {
             None => concat_batches(&self.schema, &self.batches),
@@ -78,7 +77,7 @@ impl Fold {
         }
     }
 
-    /// Returns the rows that stand, sorted, limited and without the columns that only sort.
+    /// Returns the current rows after ORDER BY, OFFSET and LIMIT, without the hidden sort columns.
     pub(crate) fn result(&self, started: &RowsStarted) -> Result<RecordBatch, ArrowError> {
         let rows = sort(self.standing()?, started)?;
         let offset = (started.offset as usize).min(rows.num_rows());
@@ -171,7 +170,7 @@ mod tests {
 
     use super::*;
 
-    /// Folds `(value, weight)` changes, a batch per element, and returns the values that stand.
+    /// Folds batches of `(value, weight)` changes and returns the final values.
     fn check(batches: &[&[(i64, i8)]], started: &RowsStarted) -> Vec<i64> {
         let rows = fold(batches, started).result(started).expect("rows");
         rows.column(0).as_primitive::<Int64Type>().values().to_vec()

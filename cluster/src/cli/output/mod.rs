@@ -1,4 +1,4 @@
-//! How results are shown: the only place of the program that writes rows to standard output.
+//! Formats query results and writes them to standard output, a pager or a file.
 
 mod fold;
 mod out;
@@ -34,9 +34,9 @@ use self::table::Table;
 use self::values::with_intervals;
 use super::error::CliError;
 
-/// A table is laid out by as many of its rows, or fewer if others are late.
+/// Column widths are computed from up to this many rows.
 const GATHERED_ROWS: usize = 1000;
-/// How late.
+/// How long those rows are buffered if no more arrive.
 const GATHERING_TIME: Duration = Duration::from_millis(100);
 
 /// The output format of query results.
@@ -52,21 +52,21 @@ pub enum Format {
     Changelog,
 }
 
-/// When rows are shown as records, where they are shown to people.
+/// When the table format shows each row as a record, like psql's `\x`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Records {
     On,
     Off,
-    /// Where a table does not fit.
+    /// Only if the table does not fit.
     #[default]
     Auto,
 }
 
-/// How the rows of a result look.
+/// The display options of a result.
 #[derive(Clone, Copy)]
 struct Style {
     format: Format,
-    /// The terminal's.
+    /// The terminal's width.
     width: Option<usize>,
     records: Records,
 }
@@ -93,12 +93,11 @@ pub(crate) struct RowWriter {
 }
 
 enum Mode {
-    /// Rows are collected and shown once all are known.
+    /// Rows are collected, and written when the result is complete.
     Final(Fold),
-    /// The first rows of a table, by which its columns are laid out; the others are then shown as
-    /// they come.
+    /// The first rows are buffered to compute column widths. The mode then becomes `Direct`.
     Gathered(Vec<RecordBatch>),
-    /// Rows are shown as they come; `op` tells whether with their kind.
+    /// Rows are written as they arrive. `op` adds a column with the row kind.
     Direct { op: bool, layout: Option<Layout>, header_written: bool },
 }
 
@@ -112,20 +111,20 @@ fn is_limited(started: &RowsStarted) -> bool {
     started.limit.is_some() || started.offset > 0
 }
 
-/// How rows are laid out for people.
+/// The layout chosen for the table format.
 enum Layout {
     Table(Table),
-    /// Where a table does not fit.
+    /// Expanded display: one line per value.
     Records,
 }
 
 impl RowWriter {
-    /// Begins a result. A bounded one is folded into its final rows unless changes are asked for;
-    /// where nothing has to wait for the end, rows are written as they come. `width` is the
-    /// terminal's.
+    /// Begins a result. A bounded result is folded into its final rows, unless the format is
+    /// `changelog`. Rows that do not depend on the end of the input are written as they arrive.
+    /// `width` is the terminal's width.
     ///
     /// # Errors
-    /// Where a column's type cannot be compared.
+    /// If a column's type cannot be compared.
     pub(crate) fn new(
         format: Format,
         started: RowsStarted,
@@ -136,7 +135,7 @@ impl RowWriter {
         let schema = with_intervals(RecordBatch::new_empty(schema))?.schema();
         let is_limited = is_limited(&started);
         let waits = started.retracts || is_limited || !started.order_by.is_empty();
-        // Changes are shown as they come; which rows a LIMIT takes is known at the end.
+        // Changes are written as they arrive, but the rows of a LIMIT are known only at the end.
         let shows_changes = format == Format::Changelog && !is_limited;
         let mode = if started.bounded && format == Format::Table && !waits {
             Mode::Gathered(Vec::new())
@@ -158,13 +157,13 @@ impl RowWriter {
         Self { preview: Preview::of(&self.started, out).filter(|_| is_folded), ..self }
     }
 
-    /// Tells whether rows wait for the end of a pipe. A pipe cannot be read again, so these rows
+    /// Returns whether rows wait for the end of a pipe. A pipe cannot be read again, so these rows
     /// are printed even if the query is cancelled.
     pub(crate) fn waits_for_pipe(&self) -> bool {
         self.started.reads_pipe && !matches!(self.mode, Mode::Direct { .. })
     }
 
-    /// Tells whether the changes shown so far are about to be followed by the whole result.
+    /// Returns whether the changes shown so far are about to be followed by the whole result.
     pub(crate) fn previews_changes(&self) -> bool {
         self.preview.as_ref().is_some_and(Preview::shows_changes)
     }
@@ -174,10 +173,10 @@ impl RowWriter {
         self.schema.fields().len()
     }
 
-    /// Takes rows; `weights` has -1 for each that is taken back.
+    /// Adds rows. A weight of -1 marks a retraction.
     ///
     /// # Errors
-    /// What the output fails with, as an I/O error.
+    /// If formatting or writing fails.
     pub(crate) fn push(
         &mut self,
         rows: RecordBatch,
@@ -205,7 +204,7 @@ impl RowWriter {
         out.flush()
     }
 
-    /// Returns how long rows that were gathered may wait for others; `None` where there are none.
+    /// Returns how long buffered rows may wait for more rows, or `None` if none are buffered.
     pub(crate) fn waits(&self) -> Option<Duration> {
         match &self.mode {
             Mode::Gathered(rows) if !rows.is_empty() => Some(GATHERING_TIME),
@@ -213,10 +212,10 @@ impl RowWriter {
         }
     }
 
-    /// Shows the rows that have waited: previews them, or lays the table out by them.
+    /// Writes the buffered rows, as a preview or as the start of the table.
     ///
     /// # Errors
-    /// What the output fails with, as an I/O error.
+    /// If formatting or writing fails.
     pub(crate) fn show_gathered(&mut self, out: &mut dyn Write) -> io::Result<()> {
         if let (Mode::Final(fold), Some(preview)) = (&self.mode, &mut self.preview) {
             return preview.show(fold, &self.started, self.style, out);
@@ -227,7 +226,7 @@ impl RowWriter {
         self.push(rows.map_err(io::Error::other)?, None, out)
     }
 
-    /// Tells whether rows are written when they come, and not when all are known.
+    /// Returns whether rows are written as they arrive, instead of at the end.
     pub(crate) fn shows_at_once(&self) -> bool {
         matches!(self.mode, Mode::Direct { .. }) || self.previews_changes()
     }
@@ -235,10 +234,10 @@ impl RowWriter {
     /// Ends the result and returns the number of rows that were shown.
     ///
     /// # Errors
-    /// What the output fails with, as an I/O error.
+    /// If formatting or writing fails.
     pub(crate) fn finish(mut self, out: &mut dyn Write) -> io::Result<usize> {
         if matches!(self.mode, Mode::Direct { header_written: false, .. }) {
-            // A result without rows has a header all the same.
+            // An empty result still has a header.
             self.push(RecordBatch::new_empty(Arc::clone(&self.schema)), None, out)?;
         }
         let text = match self.mode {
@@ -314,11 +313,11 @@ impl RowWriter {
     }
 }
 
-/// Returns rows that are at hand as text.
+/// Formats a complete batch.
 pub(crate) fn show_batch(rows: &RecordBatch, format: Format) -> Result<Vec<u8>, CliError> {
     let width = terminal_width();
     final_text(format, rows, width, Records::Auto)
-        .map_err(|error| CliError::failed("show rows", &error))
+        .map_err(|error| CliError::failed("cannot show rows", &error))
 }
 
 /// Returns rows as text for a terminal of a certain width.
@@ -330,14 +329,14 @@ pub(crate) fn show_in(rows: &RecordBatch, format: Format, width: usize) -> Vec<u
 /// Writes text to standard output, through a pager where it is longer than the screen.
 ///
 /// # Errors
-/// `OutputClosed` where nobody reads it any more.
+/// `OutputClosed` if the reader has closed it.
 pub(crate) fn write_pages(text: &[u8]) -> Result<(), CliError> {
     let mut out = Out::default();
     out.begin(true);
     out.write_all(text).and_then(|()| out.end()).map_err(write_failed)
 }
 
-/// Returns once standard output is a pipe that nobody reads, although nothing is written to it.
+/// Waits until the reader closes standard output, without writing to it.
 pub(crate) async fn output_closed() {
     match io::stdout().as_fd().try_clone_to_owned().and_then(pipe::Sender::from_owned_fd_unchecked)
     {
@@ -346,8 +345,7 @@ pub(crate) async fn output_closed() {
     }
 }
 
-/// Returns the width of the terminal that standard output is, where it is one. COLUMNS overrides
-/// it.
+/// Returns the width in `COLUMNS`, or else that of the terminal on standard output.
 pub(crate) fn terminal_width() -> Option<usize> {
     let columns = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     columns.or_else(|| {

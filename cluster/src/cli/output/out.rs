@@ -1,4 +1,4 @@
-//! Where the text of results goes: the screen, a pager, or a file.
+//! The destination of results: standard output, a pager or a file.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -12,7 +12,7 @@ use super::terminal_width;
 use crate::cli::execute::complain;
 use crate::cli::terminal::Lent;
 
-/// Takes the text of one result after the other.
+/// The destination of a sequence of results.
 #[derive(Debug, Default)]
 pub(crate) struct Out {
     file: Option<(PathBuf, File)>,
@@ -20,10 +20,11 @@ pub(crate) struct Out {
 }
 
 impl Out {
-    /// Writes to a file from here on, which is made anew; without one to standard output.
+    /// Redirects later results to a file, which is truncated, or to standard output if `path` is
+    /// `None`.
     ///
     /// # Errors
-    /// Where the file cannot be made; results go where they went before.
+    /// If the file cannot be created. The destination is then unchanged.
     pub(crate) fn redirect(&mut self, path: Option<&Path>) -> io::Result<()> {
         self.file = match path {
             Some(path) => Some((path.to_path_buf(), File::create(path)?)),
@@ -32,12 +33,12 @@ impl Out {
         Ok(())
     }
 
-    /// Returns how wide texts may be, where that is limited.
+    /// Returns the maximum line width, if there is one.
     pub(crate) fn width(&self) -> Option<usize> {
         if self.file.is_some() { None } else { terminal_width() }
     }
 
-    /// Tells whether results go to a terminal.
+    /// Returns whether results go to a terminal.
     pub(crate) fn is_terminal(&self) -> bool {
         self.file.is_none() && io::stdout().is_terminal()
     }
@@ -56,12 +57,12 @@ impl Out {
         written
     }
 
-    /// Begins a result. One that ends may be shown by a pager.
+    /// Begins a result. Only a result that `ends` can be paged.
     pub(crate) fn begin(&mut self, ends: bool) {
         self.pages = if ends && self.file.is_none() { Pages::of_terminal() } else { None };
     }
 
-    /// Tells whether the user has seen enough and left the pager.
+    /// Returns whether the user has quit the pager.
     pub(crate) fn is_left(&self) -> bool {
         self.pages.as_ref().is_some_and(|pages| pages.left)
     }
@@ -69,7 +70,7 @@ impl Out {
     /// Ends the result.
     ///
     /// # Errors
-    /// What the output fails with.
+    /// If writing fails.
     pub(crate) fn end(&mut self) -> io::Result<()> {
         match self.pages.take() {
             Some(pages) => pages.end(),
@@ -77,7 +78,7 @@ impl Out {
         }
     }
 
-    /// Forgets what has not been shown of a result that failed.
+    /// Discards the buffered text of a result that failed.
     pub(crate) fn abandon(&mut self) {
         self.pages = None;
     }
@@ -87,7 +88,7 @@ impl Write for Out {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some((path, file)) = &mut self.file {
             let told = |error: io::Error| {
-                io::Error::new(error.kind(), format!("write {}: {error}", path.display()))
+                io::Error::new(error.kind(), format!("cannot write {}: {error}", path.display()))
             };
             return file.write_all(bytes).map(|()| bytes.len()).map_err(told);
         }
@@ -103,19 +104,19 @@ impl Write for Out {
     }
 }
 
-/// Text that goes to a pager once it is longer than the screen.
+/// Buffers text, and starts a pager once the text is longer than the screen.
 #[derive(Debug)]
 struct Pages {
     command: String,
-    /// Lines that the screen has room for, less the prompt's.
+    /// The screen's height, minus a line for the prompt.
     room: usize,
     held: Vec<u8>,
     pager: Option<Pager>,
-    /// Whether the pager was left before the end.
+    /// Whether the user quit the pager before the end of the result.
     left: bool,
 }
 
-/// A pager that runs. The terminal is its own until it ends.
+/// A running pager. It has the terminal until it exits.
 #[derive(Debug)]
 struct Pager {
     child: Child,
@@ -159,7 +160,9 @@ impl Pages {
         if let Some(mut pager) = self.pager.take() {
             drop(pager.child.stdin.take());
             if pager.child.wait()?.code() == Some(NOT_FOUND) {
-                complain("note: set PAGER to a program that exists, or to nothing for none\n");
+                complain(
+                    "note: pager not found; set PAGER to another program, or to '' for none\n",
+                );
             }
             return Ok(());
         }
@@ -175,7 +178,7 @@ impl Drop for Pager {
     }
 }
 
-/// The status of a shell that does not find a program.
+/// A shell's exit status for "command not found".
 const NOT_FOUND: i32 = 127;
 
 impl Pager {
@@ -184,14 +187,14 @@ impl Pager {
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).stdin(Stdio::piped());
         if std::env::var_os("LESS").is_none() {
-            // As git does: colours, no other screen, and no waiting for what fits after all.
+            // As git does: keep colours, do not switch screens, and exit if the text fits.
             shell.env("LESS", "FRX");
         }
         Ok(Self { child: shell.spawn()?, _terminal: terminal })
     }
 }
 
-/// Returns the command of the pager, where there is one.
+/// Returns the pager's command line, if paging is enabled.
 fn command(pager: Option<String>, has_less: impl Fn() -> bool) -> Option<String> {
     match pager {
         Some(pager) if pager.trim().is_empty() => None,
@@ -240,6 +243,6 @@ mod tests {
         let mut out = Out::default();
         out.redirect(Some(Path::new("/dev/full"))).unwrap();
         let error = out.write_all(b"a").unwrap_err().to_string();
-        assert!(error.starts_with("write /dev/full: No space left on device"), "{error}");
+        assert!(error.starts_with("cannot write /dev/full: No space left on device"), "{error}");
     }
 }

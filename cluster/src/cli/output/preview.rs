@@ -1,4 +1,4 @@
-//! What a user sees of a result that is folded until a pipe ends, while the pipe stays open.
+//! Previews a folded result while the pipe that it reads is still open.
 //!
 //! The pipe of `cat file` ends, and its query prints final rows. The pipe of `tail -F` does not.
 //! Only time tells them apart, so the preview starts when the first rows have waited for a while.
@@ -51,7 +51,7 @@ impl Preview {
         self.due.map(|due| due.saturating_duration_since(Instant::now()))
     }
 
-    /// Tells whether changes are written as they come.
+    /// Returns whether changes are written as they come.
     pub(super) fn shows_changes(&self) -> bool {
         matches!(self.kind, Kind::Changes(Some(_)))
     }

@@ -1,4 +1,4 @@
-//! Rows as records: their values one below the other.
+//! Expanded display: each row as a record with one line per value.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::values::Cells;
 
-/// Tells whether a text goes over lines, as plans and statements do.
+/// Returns whether any string has several lines, as plans and statements do.
 pub(crate) fn has_long_texts(rows: &RecordBatch) -> Result<bool, ArrowError> {
     let cells = Cells::new(rows)?;
     let mut texts =
@@ -19,7 +19,7 @@ pub(crate) fn has_long_texts(rows: &RecordBatch) -> Result<bool, ArrowError> {
     Ok(texts.any(|column| (0..rows.num_rows()).any(|row| cells.text(column, row).contains('\n'))))
 }
 
-/// Returns the lines of a single column's texts as rows.
+/// Splits the strings of a single column into one row per line.
 pub(crate) fn as_lines(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     let cells = Cells::new(rows)?;
     let texts: Vec<_> = (0..rows.num_rows()).map(|row| cells.text(0, row)).collect();
@@ -28,8 +28,7 @@ pub(crate) fn as_lines(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_from_iter([(rows.schema().field(0).name(), lines)])
 }
 
-/// Draws each row as its values, one below the other, with all lines of long texts.
-/// `before` rows have been drawn already.
+/// Formats each row as a record. `before` is the number of rows already written.
 pub(crate) fn records(rows: &RecordBatch, before: usize) -> Result<String, ArrowError> {
     let cells = Cells::new(rows)?;
     let mut text = String::new();

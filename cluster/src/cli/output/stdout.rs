@@ -92,7 +92,7 @@ fn write_exact(bytes: &[u8]) -> io::Result<()> {
 pub(super) fn write_failed(error: io::Error) -> CliError {
     match error.kind() {
         io::ErrorKind::BrokenPipe => CliError::OutputClosed,
-        _ => CliError::io("write to standard output", error),
+        _ => CliError::io("cannot write to standard output", error),
     }
 }
 

@@ -1,7 +1,7 @@
-//! Rows as a table that fits the terminal.
+//! Formats rows as a table that fits the terminal.
 //!
-//! No value is ever cut: long texts wrap, numbers and times keep their width, and where that leaves
-//! no room the rows are shown as records. Only names of columns are cut.
+//! Values are never truncated, only column names. Long strings wrap, while numbers and timestamps
+//! keep their width. If the table still does not fit, the caller uses expanded display.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, SchemaRef};
@@ -12,22 +12,21 @@ use unicode_width::UnicodeWidthStr;
 use super::values::{Cells, usual_width};
 use super::wrap::{cut, wrap};
 
-/// No name of a column is cut to less than this.
+/// The minimum width of a truncated column name.
 const NARROWEST_NAME: usize = 6;
-/// No column of texts is made narrower than this to fit others in.
+/// The preferred minimum width of a string column.
 const NARROWEST_TEXT: usize = 12;
-/// What no text is made narrower than where nothing else helps, the first column's included.
+/// The absolute minimum width of a string column, including the first column.
 const NARROWEST: usize = 8;
-/// The places of a date, after which a time wraps where nothing else helps.
+/// The width of a date. As a last resort, a timestamp wraps after its date.
 const DATE: usize = 10;
 
-/// Draws rows in columns as psql does: numbers to the right, everything else to the left.
+/// A table layout like psql's: numbers are right-aligned, and other values left-aligned.
 pub(crate) struct Table {
     columns: Vec<Column>,
-    /// Whether texts wrap; they do on a terminal.
+    /// Whether strings wrap, as they do on a terminal.
     wraps: bool,
-    /// What stands on both sides of a separator, and at the edges: a space, or nothing where that
-    /// lets the rows fit.
+    /// The padding around separators: a space, or nothing if that makes the rows fit.
     margin: &'static str,
 }
 
@@ -35,24 +34,24 @@ struct Column {
     name: String,
     kind: Kind,
     width: usize,
-    /// The least that shows all values that are known as they are.
+    /// The width of the widest value seen.
     needed: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Number,
-    /// A time, a date, a truth value.
+    /// A timestamp, a date or a boolean.
     Fixed,
     Text,
 }
 
 impl Table {
-    /// Lays out columns for `rows`, in at most `width` places where that is limited; `None` where
-    /// they do not fit.
+    /// Computes a layout for `rows` that is at most `width` wide. Returns `None` if they do not
+    /// fit.
     ///
     /// # Errors
-    /// Where values cannot be shown.
+    /// If a value cannot be formatted.
     pub(crate) fn new(
         schema: &SchemaRef,
         rows: &RecordBatch,
@@ -62,11 +61,11 @@ impl Table {
         Ok(table.fit(width).then_some(table))
     }
 
-    /// Lays out columns for rows of which only the first are known: with room for every number and
-    /// time that may come.
+    /// Computes a layout from the first rows of a stream, with room for any later number or
+    /// timestamp.
     ///
     /// # Errors
-    /// Where values cannot be shown.
+    /// If a value cannot be formatted.
     pub(crate) fn of_stream(
         schema: &SchemaRef,
         first: &RecordBatch,
@@ -93,7 +92,7 @@ impl Table {
         Ok(Self { columns: columns.collect(), wraps, margin: " " })
     }
 
-    /// Returns the names and the line under them.
+    /// Returns the column names and the rule below them.
     pub(crate) fn header(&self) -> String {
         let names: Vec<_> = self.columns.iter().map(|it| cut(&it.name, it.width)).collect();
         let mut text = self.line(names.iter().map(String::as_str), |_| false);
@@ -104,10 +103,10 @@ impl Table {
         text
     }
 
-    /// Returns the lines of each row: one, or as many as its longest text needs.
+    /// Formats the rows. A row takes several lines if a string wraps.
     ///
     /// # Errors
-    /// Where values cannot be shown.
+    /// If a value cannot be formatted.
     pub(crate) fn body(&self, rows: &RecordBatch) -> Result<String, ArrowError> {
         let cells = Cells::new(rows)?;
         let mut text = String::new();
@@ -152,14 +151,14 @@ impl Table {
         line
     }
 
-    /// Cuts names and then narrows texts, the widest first, until all fit; tells whether they do.
-    /// The first column tells rows apart and stays whole, and a single column runs over the edge.
-    /// Where that is not enough, the spaces around separators go, and then times and the first
-    /// column wrap too.
+    /// Narrows the table to `width` and returns whether it fits.
+    /// || Column names are truncated first, then the widest strings wrap. The first column usually
+    /// identifies a row, so it stays whole. If that is not enough, the padding is removed, and
+    /// finally timestamps and the first column wrap too.
     fn fit(&mut self, width: Option<usize>) -> bool {
         let Some(width) = width else { return true };
         if let [only] = self.columns.as_mut_slice() {
-            // Its values run over the edge, the line under its name does not.
+            // A single column's values may overflow, but its rule does not.
             only.width = only.width.min(width.saturating_sub(2)).max(1);
             return true;
         }
@@ -176,8 +175,8 @@ impl Table {
         false
     }
 
-    /// Narrows columns to fit, those that must stay whole only where `wraps_all`; tells whether
-    /// they do.
+    /// Narrows the columns and returns whether they fit. Timestamps and the first column are
+    /// narrowed only if `wraps_all` is set.
     fn narrow_to(&mut self, width: usize, wraps_all: bool) -> bool {
         let name = |column: &Column| column.name.width().min(NARROWEST_NAME);
         let whole: Vec<_> = self.columns.iter().map(|it| it.needed.max(name(it))).collect();
@@ -223,13 +222,13 @@ fn one_line(text: &str) -> String {
     escape::text(text).replace(['\n', '\t'], " ")
 }
 
-/// Returns `text` in at least `width` places.
+/// Pads `text` to `width`.
 fn padded(text: &str, width: usize, right: bool) -> String {
     let padding = " ".repeat(width.saturating_sub(text.width()));
     if right { padding + text } else { text.to_owned() + &padding }
 }
 
-/// Says how many rows there were, as psql does.
+/// Returns the row count line, as psql prints it.
 pub(crate) fn footer(rows: usize) -> String {
     let plural = if rows == 1 { "" } else { "s" };
     format!("({rows} row{plural})\n")

@@ -1,4 +1,4 @@
-//! Rows as CSV and as JSON lines.
+//! Formats rows as CSV, and adds the `op` column of changelogs.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use rainstorm_engine::format::{CsvStyle, write_csv};
 
 use super::values::Cells;
 
-/// Returns rows as CSV, with a header where asked for; NULL is empty, nested values are text.
+/// Formats rows as CSV. NULL is an empty field, and nested values become strings.
 pub(crate) fn csv(rows: &RecordBatch, header: bool) -> Result<Vec<u8>, ArrowError> {
     let mut text = Vec::new();
     write_csv(&flatten(rows)?, &CsvStyle::default(), header, &mut text)?;
     Ok(text)
 }
 
-/// Puts a first column `op` before the rows: the symbols of their kinds.
+/// Prepends a column `op` with the symbol of each row's kind.
 pub(crate) fn with_op(rows: &RecordBatch, kinds: &[RowKind]) -> Result<RecordBatch, ArrowError> {
     let ops = kinds.iter().map(|kind| Some(kind.symbol()));
     let ops: ArrayRef = Arc::new(ops.collect::<StringArray>());
@@ -28,7 +28,7 @@ pub(crate) fn with_op(rows: &RecordBatch, kinds: &[RowKind]) -> Result<RecordBat
     RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
 }
 
-/// Turns nested columns, which CSV does not have, into text.
+/// Converts nested columns, which CSV cannot represent, to strings.
 fn flatten(rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     if !rows.schema().fields().iter().any(|field| field.data_type().is_nested()) {
         return Ok(rows.clone());

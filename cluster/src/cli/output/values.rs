@@ -1,4 +1,4 @@
-//! Single values as text.
+//! Formats single values.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use rainstorm_engine::function::intervals_in_days;
 
-/// Writes what lies between two timestamps as other intervals are written.
+/// Converts duration columns (differences of timestamps) to intervals, so that both print alike.
 ///
 /// # Errors
-/// Where it is too long for one.
+/// If a duration is too long for an interval.
 pub(crate) fn with_intervals(rows: RecordBatch) -> Result<RecordBatch, ArrowError> {
     let is_duration = |field: &FieldRef| matches!(field.data_type(), DataType::Duration(_));
     let schema = rows.schema();
@@ -36,7 +36,7 @@ pub(crate) fn with_intervals(rows: RecordBatch) -> Result<RecordBatch, ArrowErro
 struct TimestampFormat {
     /// Without a time zone.
     plain: &'static str,
-    /// With one; they are in UTC.
+    /// With a time zone, which is always UTC.
     zoned: &'static str,
 }
 
@@ -74,14 +74,13 @@ impl<'a> Cells<'a> {
     }
 
     pub(crate) fn text(&self, column: usize, row: usize) -> String {
-        // Times beyond the calendar's have no text.
+        // A timestamp outside the calendar's range cannot be formatted.
         let text = self.columns[column].value(row).try_to_string();
         text.unwrap_or_else(|_| "(out of range)".to_owned())
     }
 }
 
-/// Returns how many places values of a type may need: all of a number, a time or a date, and what
-/// is usual of a text.
+/// Returns the maximum width of a number, timestamp or date type, and a typical width for others.
 pub(crate) fn usual_width(data_type: &DataType) -> usize {
     match data_type {
         DataType::Boolean => 5,

@@ -1,13 +1,12 @@
-//! Texts in columns: broken into lines, or cut.
+//! Wraps and truncates strings by display width.
 //!
-//! What people see as one character stays whole, also where it is several: a letter with its
-//! accents, an emoji that is joined from others.
+//! A grapheme cluster, such as a letter with its accents or a joined emoji, is never split.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 const JOINER: char = '\u{200d}';
 
-/// Breaks a text into lines of at most `width` places, after spaces where there are any.
+/// Wraps `text` into lines of at most `width` columns, at spaces if possible.
 pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest = text;
@@ -27,7 +26,7 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Returns a text in at most `width` places; what does not fit ends in an ellipsis.
+/// Truncates `text` to `width` columns, with an ellipsis.
 pub(super) fn cut(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
@@ -36,7 +35,7 @@ pub(super) fn cut(text: &str, width: usize) -> String {
     format!("{}…", &text[..end])
 }
 
-/// Returns how many bytes of a text fit; at least one character does.
+/// Returns the length in bytes of the longest prefix that fits, which is at least one grapheme.
 fn fitting(text: &str, width: usize) -> usize {
     let mut end = 0;
     for next in ends(text) {
@@ -48,7 +47,7 @@ fn fitting(text: &str, width: usize) -> usize {
     end
 }
 
-/// Returns where what people see as characters ends.
+/// Returns the end offset of each grapheme cluster.
 fn ends(text: &str) -> impl Iterator<Item = usize> {
     let mut characters = text.char_indices().peekable();
     std::iter::from_fn(move || {

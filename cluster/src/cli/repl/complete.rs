@@ -1,4 +1,4 @@
-//! Completion: of keywords and names, and in quotes of what may stand there.
+//! Tab completion of keywords, names, settings, connector options and paths.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ const KEYWORDS: &str = "ALTER AND ARRAY AS ASC BETWEEN BIGINT BOOLEAN BY CASE CA
     STATEMENT STRING SYSTEM_TIME TABLE TABLES TEMPORARY THEN TIMESTAMP TRUE TUMBLE UNION USING \
     VALUES VARCHAR VIEW VIEWS WATERMARK WHEN WHERE WITH";
 
-/// Keywords that are called.
+/// Keywords that are followed by a parenthesis.
 const CALLED: [&str; 6] = ["CAST", "COUNT", "CUMULATE", "DESCRIPTOR", "HOP", "TUMBLE"];
 
-/// What begins with a backslash.
+/// The backslash commands.
 const COMMANDS: &str = "\\? \\d \\d+ \\df \\dt \\dv \\e \\i \\o \\q \\timing \\x";
 
-/// Completes what stands before the cursor.
+/// Completes the word before the cursor.
 pub(super) struct SqlCompleter {
     names: Names,
-    /// Whether keys came right behind Tab, as they do where text is pasted.
+    /// Whether the last Tab was part of pasted text.
     is_pasted: Arc<AtomicBool>,
 }
 
@@ -38,10 +38,10 @@ impl SqlCompleter {
     }
 }
 
-/// What a part of a text can become.
+/// The candidates for the text before the cursor.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Offer {
-    /// Where the part begins.
+    /// The byte offset at which a candidate replaces the text.
     start: usize,
     values: Vec<String>,
 }
@@ -96,7 +96,7 @@ fn offer(text: &str, position: usize, known: &Known) -> Offer {
     Offer { start, values: of_word(text, before, word, known) }
 }
 
-/// Returns where the text begins that the cursor is in, if it is in one.
+/// Returns the offset of the opening quote, if the cursor is in a string literal.
 fn open_quote(before: &str) -> Option<usize> {
     let mut open = None;
     for (at, _) in before.match_indices('\'') {
@@ -121,7 +121,7 @@ fn of_command((command, argument): (&str, &str), known: &Known) -> Vec<String> {
     }
 }
 
-/// Returns those that begin with a word, whatever the case of their letters.
+/// Returns the candidates that start with `word`, ignoring case.
 fn beginning<T: AsRef<str>>(word: &str, all: impl IntoIterator<Item = T>) -> Vec<String> {
     let begins = |candidate: &str| {
         candidate.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
@@ -130,7 +130,7 @@ fn beginning<T: AsRef<str>>(word: &str, all: impl IntoIterator<Item = T>) -> Vec
     all.map(|candidate| candidate.as_ref().to_owned()).collect()
 }
 
-/// Tells whether the name of a table comes next.
+/// Returns whether a table name is expected next.
 fn wants_table(before: &str) -> bool {
     let last = before.split_whitespace().next_back().unwrap_or_default();
     let words = ["FROM", "JOIN", "INTO", "OVERWRITE", "TABLE", "VIEW", "DESCRIBE"];
@@ -153,7 +153,7 @@ fn of_word(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
     }
     let mut found = beginning(word, columns(text, known));
     if word.is_empty() {
-        // Of a place where anything may stand, only what the text is about is of use.
+        // Without a prefix, only the columns of tables in the statement are worth offering.
         return if names_tables(text, known) { found } else { Vec::new() };
     }
     found.extend(beginning(word, known.tables.keys()));
@@ -168,7 +168,7 @@ fn of_word(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
     found
 }
 
-/// Returns the words of a text that are tables.
+/// Returns the columns of each table that `text` mentions.
 fn tables_of<'a>(text: &str, known: &'a Known) -> Vec<&'a Vec<String>> {
     let words: BTreeSet<_> = text.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     let tables = known.tables.iter().filter(|(name, _)| words.contains(name.as_str()));
@@ -179,7 +179,7 @@ fn names_tables(text: &str, known: &Known) -> bool {
     !tables_of(text, known).is_empty()
 }
 
-/// Returns the columns of the tables that a text names; where it names none yet, of all.
+/// Returns the columns of the tables that `text` mentions, or of all tables if it mentions none.
 fn columns(text: &str, known: &Known) -> BTreeSet<String> {
     let mut tables = tables_of(text, known);
     if tables.is_empty() {
@@ -188,7 +188,7 @@ fn columns(text: &str, known: &Known) -> BTreeSet<String> {
     tables.into_iter().flatten().cloned().collect()
 }
 
-/// Returns what can stand in quotes: settings after SET, keys of WITH, and values of both.
+/// Completes a string literal: a setting after SET, a key in WITH, or a value of either.
 fn quoted(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
     let before = before.trim_end();
     let closed = |values: Vec<String>| {
@@ -217,7 +217,7 @@ fn quoted(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
     if in_options { closed(beginning(word, keys(text))) } else { Vec::new() }
 }
 
-/// Returns the options of the connector that a text names, or of all.
+/// Returns the options of the connector that `text` names, or of all connectors.
 fn keys(text: &str) -> BTreeSet<&'static str> {
     let all: [(&str, &[&str]); 4] = [
         ("filesystem", filesystem::OPTIONS),
@@ -232,7 +232,7 @@ fn keys(text: &str) -> BTreeSet<&'static str> {
     keys
 }
 
-/// Returns the local files and directories that a path can become, the latter with a slash.
+/// Completes a local path. Directories end with a slash.
 fn paths(typed: &str) -> Vec<String> {
     let typed = typed.trim_start_matches('\'');
     let local = typed.strip_prefix("file://").unwrap_or(typed);

@@ -1,4 +1,4 @@
-//! A statement in the user's editor.
+//! `\e`: edits a statement in an external editor.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -8,10 +8,10 @@ use std::process::Command;
 use crate::cli::error::{CliError, Result};
 use crate::cli::terminal::Lent;
 
-/// Lets the user edit a text in $VISUAL, $EDITOR or vi, and returns what it has become.
+/// Opens `text` in $VISUAL, $EDITOR or vi, and returns the edited text.
 ///
 /// # Errors
-/// Where the editor does not run or says that it failed.
+/// If the editor cannot be started, or exits with an error.
 pub(super) fn edit(text: &str) -> Result<String> {
     let path = std::env::temp_dir().join(format!("rainstorm-{}.sql", std::process::id()));
     let edited = edit_file(&path, text);
@@ -20,15 +20,15 @@ pub(super) fn edit(text: &str) -> Result<String> {
 }
 
 fn edit_file(path: &Path, text: &str) -> Result<String> {
-    let failed = |error| CliError::io(format!("write {}", path.display()), error);
+    let failed = |error| CliError::io(format!("cannot write {}", path.display()), error);
     let mut file = create(path).map_err(failed)?;
     file.write_all(text.as_bytes()).and_then(|()| file.write_all(b"\n")).map_err(failed)?;
     drop(file);
     run(&editor(|name| std::env::var(name).ok()), path)?;
-    std::fs::read_to_string(path).map_err(|error| CliError::io("read the statement", error))
+    std::fs::read_to_string(path).map_err(|error| CliError::io("cannot read the statement", error))
 }
 
-/// Makes a file that nobody else can read, and takes none that is there already.
+/// Creates a file that only the user can read. Fails if it exists.
 fn create(path: &Path) -> std::io::Result<File> {
     use std::os::unix::fs::OpenOptionsExt;
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
@@ -44,11 +44,11 @@ fn run(editor: &str, path: &Path) -> Result<()> {
     // An editor may be given with options.
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(format!("{editor} \"$1\"")).arg("sh").arg(path);
-    let status = shell.status().map_err(|error| CliError::io("start the editor", error))?;
+    let status = shell.status().map_err(|error| CliError::io("cannot start the editor", error))?;
     if status.success() {
         Ok(())
     } else {
-        Err(CliError::new(format!("editor '{editor}' failed: {status}; EDITOR names another")))
+        Err(CliError::new(format!("editor '{editor}' failed: {status}; set EDITOR to use another")))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The line that is edited, and what it looks like.
+//! Configures the line editor: key bindings, completion menu, history and prompt.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ use crate::cli::session::Meta;
 
 const HISTORY_LINES: usize = 10_000;
 const MENU: &str = "completion_menu";
-/// What a word may have in it beside letters and digits: names, settings and paths.
+/// Characters other than letters and digits that occur in names, settings and paths.
 const WORD: &str = "_.-/\\";
 
 pub(super) fn editor(names: Names) -> Reedline {
@@ -29,7 +29,7 @@ pub(super) fn editor(names: Names) -> Reedline {
         ReedlineEvent::MenuNext,
     ]);
     keys.add_binding(KeyModifiers::NONE, KeyCode::Tab, complete);
-    // Whether it leaves or deletes is for who knows the lines to say.
+    // The prompt decides whether Ctrl-D quits or deletes, because that depends on the buffer.
     let leave = ReedlineEvent::ExecuteHostCommand(String::new());
     keys.add_binding(KeyModifiers::CONTROL, KeyCode::Char('d'), leave);
     keys.add_binding(KeyModifiers::CONTROL, KeyCode::Char('j'), ReedlineEvent::Enter);
@@ -52,22 +52,22 @@ pub(super) fn editor(names: Names) -> Reedline {
         let path = home.join(".rainstorm_history");
         match FileBackedHistory::with_file(HISTORY_LINES, path) {
             Ok(history) => editor = editor.with_history(Box::new(history)),
-            Err(error) => complain(&format!("warning: no history is kept: {error}\n")),
+            Err(error) => complain(&format!("warning: cannot save the history: {error}\n")),
         }
     }
     editor
 }
 
-/// The keys of Emacs, with an eye on Tab. All keys that are at hand come here before any of them is
-/// acted upon, so that a Tab in a text that is pasted can be told from one that somebody pressed.
+/// Emacs key bindings that detect a pasted Tab. Reedline parses all pending keys before it acts on
+/// any, so a Tab that is followed at once by another key is known to be pasted.
 struct Keys {
     emacs: Emacs,
-    /// When Tab was pressed, unless another key came since.
+    /// When Tab arrived, if it was the last key.
     tab: Option<Instant>,
     is_pasted: Arc<AtomicBool>,
 }
 
-/// Nobody presses two keys this fast.
+/// Keys that arrive closer together than this were pasted.
 const TOO_FAST: Duration = Duration::from_millis(5);
 
 impl EditMode for Keys {
@@ -90,7 +90,7 @@ impl EditMode for Keys {
     }
 }
 
-/// Lets a statement go over lines until its semicolon.
+/// Continues a statement over several lines until its semicolon.
 struct Whole;
 
 impl Validator for Whole {
@@ -104,7 +104,7 @@ impl Validator for Whole {
     }
 }
 
-/// Writes a line that was typed before the prompt could show it.
+/// Prints a buffered line as if it had been typed at the prompt.
 pub(super) fn echo(line: &str, goes_on: bool) {
     let prompt = if goes_on { GOES_ON.to_owned() } else { format!("{NAME}{INDICATOR}") };
     complain(&format!("{prompt}{}\n", line.trim_end()));

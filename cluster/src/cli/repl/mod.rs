@@ -1,4 +1,4 @@
-//! The prompt.
+//! The interactive SQL prompt.
 
 mod complete;
 mod edit;
@@ -20,14 +20,14 @@ use super::session::{Handled, Meta, Pending, Session};
 use super::terminal::Quiet;
 use super::type_ahead::{Next, TypeAhead};
 
-/// Reads statements and runs them until the user leaves.
+/// Reads and runs statements until the user quits.
 ///
 /// # Errors
-/// Where no cluster is reached or the terminal does not work.
+/// If the cluster is unreachable, or the terminal fails.
 pub(super) fn run(sql: Sql, context: &Context) -> Result<()> {
     let mut session = Session::start(sql, context, true)?;
     context.interrupt.stay(true);
-    complain("Rainstorm. Statements end with ; and \\? tells more.\n");
+    complain("Rainstorm. End statements with ; and type \\? for help.\n");
     let quiet = Quiet::begin();
     session.listen();
     let names = Names::default();
@@ -45,19 +45,19 @@ struct Repl<'s, 'c> {
     session: &'s mut Session<'c>,
     editor: Reedline,
     names: Names,
-    /// The statement that has been begun.
+    /// The incomplete statement.
     pending: Pending,
-    /// The statement before it, for \e.
+    /// The previous statement, for `\e`.
     last: String,
-    /// Set once the program is asked to end.
+    /// Set by SIGTERM.
     ended: Arc<AtomicBool>,
 }
 
-/// Whether there is more to do.
+/// What the prompt does after a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flow {
     GoesOn,
-    /// Not with what was typed together with it.
+    /// Discard the rest of the text that was entered with it.
     Stops,
     Leaves,
 }
@@ -65,7 +65,7 @@ enum Flow {
 impl Repl<'_, '_> {
     fn run(&mut self) -> Result<()> {
         loop {
-            // What was typed ahead is not run any more.
+            // After SIGTERM, buffered input does not run.
             if self.ended.load(Ordering::Relaxed) {
                 return Err(CliError::Interrupted);
             }
@@ -88,11 +88,11 @@ impl Repl<'_, '_> {
         }
     }
 
-    /// Lets the user edit what has been begun, and runs it.
+    /// Opens the line editor on the incomplete statement, and runs the result.
     fn edit(&mut self) -> Result<Flow> {
         self.session.refresh(&self.names);
         if self.session.keys().is_some_and(|keys| keys.has_next()) {
-            // It came while names were asked for.
+            // A line arrived while the names were being fetched.
             return Ok(Flow::GoesOn);
         }
         let begun = self.pending.take().unwrap_or_default();
@@ -114,19 +114,19 @@ impl Repl<'_, '_> {
                     self.editor.run_edit_commands(&[EditCommand::Delete]);
                 }
                 Ok(_) => return Ok(Flow::GoesOn),
-                Err(error) => return Err(CliError::io("read from the terminal", error)),
+                Err(error) => return Err(CliError::io("cannot read from the terminal", error)),
             }
         }
     }
 
-    /// Tells whether nothing has been typed into the line at the end.
+    /// Returns whether the cursor is on an empty last line.
     fn is_at_new_line(&self) -> bool {
         let text = self.editor.current_buffer_contents();
         let at_end = self.editor.current_insertion_point() == text.len();
         at_end && text.rsplit('\n').next().is_none_or(|line| line.trim().is_empty())
     }
 
-    /// Runs the statements of a text one after the other.
+    /// Runs the statements of `text` in order.
     fn text(&mut self, text: &str) -> Flow {
         for line in text.split_inclusive('\n') {
             let flow = self.line(line, false);
@@ -134,30 +134,30 @@ impl Repl<'_, '_> {
                 return flow;
             }
         }
-        // A comment, which nothing ends.
+        // What remains is a trailing comment, which has no semicolon.
         match self.pending.take() {
             Some(rest) => self.handle(&rest),
             None => Flow::GoesOn,
         }
     }
 
-    /// Adds a line and runs what is complete with it.
+    /// Adds a line, and runs the statement if the line completes it.
     fn line(&mut self, line: &str, remember: bool) -> Flow {
-        // It leaves an unfinished statement too.
+        // `\q` quits even in the middle of a statement.
         if line.trim() == "\\q" {
             return Flow::Leaves;
         }
         let Some(text) = self.pending.push(line) else { return Flow::GoesOn };
         if remember {
             let item = HistoryItem::from_command_line(text.trim());
-            // The history is a convenience.
+            // A failure to save the history is ignored.
             let _ = self.editor.history_mut().save(item);
         }
         self.handle(&text)
     }
 
     fn handle(&mut self, text: &str) -> Flow {
-        // Now, as a terminal that is closed ends the program without a word.
+        // Save now, because closing the terminal kills the process without warning.
         let _ = self.editor.sync_history();
         if !Meta::is_one_line(text) {
             text.trim().clone_into(&mut self.last);
@@ -167,7 +167,7 @@ impl Repl<'_, '_> {
         let dropped = self.session.keys().map_or(0, TypeAhead::dropped);
         if dropped > 0 {
             let lines = if dropped == 1 { "line was" } else { "lines were" };
-            complain(&format!("note: {dropped} {lines} typed ahead and dropped\n"));
+            complain(&format!("note: {dropped} pending input {lines} discarded\n"));
         }
         match handled {
             Handled::Quit => Flow::Leaves,
@@ -177,7 +177,8 @@ impl Repl<'_, '_> {
         }
     }
 
-    /// Runs what the user makes of the last statement; what is not complete can be gone on with.
+    /// Opens the last statement in the user's editor and runs the result. An incomplete statement
+    /// continues at the prompt.
     fn edit_last(&mut self) -> Flow {
         let text = match edit::edit(&self.last) {
             Ok(text) => text,

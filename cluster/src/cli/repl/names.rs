@@ -1,4 +1,4 @@
-//! The names that the prompt can complete, as last heard from the master.
+//! A cache of the table, column, function and setting names that tab completion offers.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -11,21 +11,21 @@ use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
 
-/// Tables whose columns are asked for.
+/// The maximum number of tables whose columns are fetched.
 const TABLES_MAX: usize = 200;
 
-/// What can be named. Cheap to clone.
+/// A shared handle to the cached names. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Names(Arc<Mutex<Known>>);
 
-/// All names that there are.
+/// The names that the leader last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Known {
     /// Tables and views, each with its columns.
     pub(super) tables: BTreeMap<String, Vec<String>>,
     pub(super) functions: Vec<String>,
     pub(super) settings: Vec<String>,
-    /// Whether a statement may have changed them since they were heard.
+    /// Whether a statement may have changed the names since they were fetched.
     stale: bool,
 }
 
@@ -34,14 +34,14 @@ impl Names {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a statement is run, which may define names.
+    /// Marks the cache stale if `statement` may define or drop names.
     pub(super) fn may_change(&self, statement: &str) {
         let defines = ["create", "drop", "alter", "\\i"];
         let text = statement.to_lowercase();
         self.known().stale |= defines.iter().any(|word| text.contains(word));
     }
 
-    /// Asks the master for names; where it does not answer, the old ones stay.
+    /// Fetches the names from the leader. The old names stay if it does not respond.
     pub(crate) async fn refresh(
         &self,
         client: &mut ClientClient<Connection>,
@@ -85,7 +85,7 @@ struct Master<'a> {
 }
 
 impl Master<'_> {
-    /// Returns the texts of a statement's first column.
+    /// Runs a statement and returns its first column as strings.
     async fn first_column(&mut self, text: &str) -> Option<Vec<String>> {
         let request = ExecuteRequest { text: text.to_owned(), ..self.request.clone() };
         let mut events = self.client.execute(request).await.ok()?.into_inner();

@@ -1,34 +1,36 @@
-//! Commands that are not SQL.
+//! Parses backslash commands and their aliases.
 
 use std::path::PathBuf;
 
 use crate::cli::output::Records;
 
-/// What the prompt knows besides SQL.
+/// The text of `\?`.
 pub(super) const HELP: &str = "\
-\\d            list tables and views; also \\dt
+\\d            list tables and views
+\\dt           same as \\d
+\\dv           list views
 \\d NAME       show the columns of a table or view
-\\d+ NAME      and the statement that made it
+\\d+ NAME      show its columns and its CREATE statement
 \\df           list functions
-\\e            edit the last statement in $EDITOR and run it
-\\i FILE       run a file of SQL; its paths are relative to it
-\\o FILE       write results to a file; without FILE to the screen again
-\\x            show rows as records or not; also \\x on, off and auto (where
-              a table does not fit)
-\\timing       show how long statements take; also \\timing on and off
-\\?            this; also help
-\\q            leave; also quit, exit and Ctrl-D
-Statements end with ; and may go over several lines; Tab completes words.
-Ctrl-C ends a running query, or clears the line.
-Long results are shown by $PAGER, or else by less; an empty PAGER is none.
+\\e            edit the last statement in $EDITOR, then run it
+\\i FILE       run a SQL script; its paths are relative to its directory
+\\o [FILE]     write results to FILE, or to standard output again
+\\x            toggle expanded display (also \\x on, \\x off and \\x auto)
+\\timing       toggle timing of statements (also \\timing on and \\timing off)
+\\?            show this help (also help)
+\\q            quit (also quit, exit and Ctrl-D)
+
+Statements end with ; and may span several lines. Tab completes names.
+Ctrl-C cancels the running query, or clears the line.
+Long results are paged with $PAGER or less. An empty PAGER turns paging off.
 Try: SHOW TABLES; SHOW JOBS; SHOW FUNCTIONS; EXPLAIN SELECT …; SET;
 ";
 
-/// What was typed.
+/// A parsed input: SQL or a backslash command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Meta<'a> {
     Sql(&'a str),
-    /// Runs a statement that is the same each time.
+    /// A command that stands for a fixed statement.
     List(&'static str),
     Describe {
         name: &'a str,
@@ -36,18 +38,18 @@ pub(crate) enum Meta<'a> {
     },
     Edit,
     Include(PathBuf),
-    /// Where results go; without a file to the screen.
+    /// Redirects results to a file, or back to standard output.
     Output(Option<PathBuf>),
-    /// Without a value on, or what it was before that.
+    /// Sets the expanded display mode; `None` toggles it.
     Records(Option<Records>),
-    /// On or off; without either the other one.
+    /// Turns timing on or off; `None` toggles it.
     Timing(Option<bool>),
     Help,
     Quit,
     Unknown(String),
 }
 
-/// Words that mean something where a statement would begin.
+/// Commands that need no backslash.
 const WORDS: [&str; 3] = ["help", "quit", "exit"];
 
 impl<'a> Meta<'a> {
@@ -67,33 +69,33 @@ impl<'a> Meta<'a> {
             ("\\d+" | ".schema", Some(name)) => Self::Describe { name, with_definition: true },
             ("\\e", None) => Self::Edit,
             ("\\i", Some(file)) => Self::Include(path(file)),
-            ("\\i", None) => Self::Unknown("\\i needs a file".into()),
+            ("\\i", None) => Self::Unknown("\\i requires a file name".into()),
             ("\\o", file) => Self::Output(file.map(path)),
             ("\\x", None) => Self::Records(None),
             ("\\x", Some("on")) => Self::Records(Some(Records::On)),
             ("\\x", Some("off")) => Self::Records(Some(Records::Off)),
             ("\\x", Some("auto")) => Self::Records(Some(Records::Auto)),
-            ("\\x", Some(_)) => Self::Unknown("\\x is on, off or auto".into()),
+            ("\\x", Some(_)) => Self::Unknown("\\x expects on, off or auto".into()),
             ("\\timing", None) => Self::Timing(None),
             ("\\timing", Some("on")) => Self::Timing(Some(true)),
             ("\\timing", Some("off")) => Self::Timing(Some(false)),
-            ("\\timing", Some(_)) => Self::Unknown("\\timing is on or off".into()),
+            ("\\timing", Some(_)) => Self::Unknown("\\timing expects on or off".into()),
             ("\\?" | "\\h" | "help" | ".help" | "?", _) => Self::Help,
             ("\\q" | "quit" | "exit" | ".quit" | ".exit", None) => Self::Quit,
-            _ => Self::Unknown(format!("'{text}' is not known")),
+            _ => Self::Unknown(format!("invalid command '{text}'")),
         }
     }
 
-    /// Tells whether a line needs no semicolon. No SQL begins with a backslash, a dot, a question
-    /// mark or one of the words.
+    /// Returns whether a line is a command, which needs no semicolon. No SQL statement begins with
+    /// a backslash, a dot, a question mark or one of [`WORDS`].
     pub(crate) fn is_one_line(text: &str) -> bool {
         let text = text.trim();
         let word = text.trim_end_matches(';').trim_end();
         text.starts_with(['\\', '.', '?']) || WORDS.iter().any(|it| word.eq_ignore_ascii_case(it))
     }
 
-    /// Returns what stands before a `\q` on the last of several lines: it leaves an unfinished
-    /// statement too.
+    /// Returns the text before a `\q` on the last of several lines. `\q` quits even in the middle
+    /// of a statement.
     pub(crate) fn before_quit(text: &str) -> Option<&str> {
         let (before, last) = text.trim_end().rsplit_once('\n')?;
         (last.trim() == "\\q").then_some(before)

@@ -1,4 +1,5 @@
-//! Statements and commands one after the other: those of the prompt, of -c and of standard input.
+//! A client session: runs statements and backslash commands from the prompt, `-c` or standard
+//! input.
 
 mod meta;
 mod pending;
@@ -22,25 +23,25 @@ use super::reach::{Reached, reach_or_start};
 use super::repl::Names;
 use super::type_ahead::TypeAhead;
 
-/// A session on a cluster. Its methods block, and must not be called on a thread of the runtime.
+/// A session on a cluster. Its methods block, so they must not be called on a runtime thread.
 pub(crate) struct Session<'a> {
     sql: Sql,
     context: &'a Context,
     reached: Reached,
-    /// What every statement is sent with.
+    /// The template of every request.
     request: ExecuteRequest,
     saved: SavedSession,
     timing: bool,
     records: Records,
-    /// Where results go.
+    /// The destination of results.
     out: Out,
     /// Whether messages such as `CREATE TABLE` are shown.
     verbose: bool,
-    /// Keys that are pressed while statements run, at the prompt.
+    /// Keys typed while statements run; `None` if the session is not interactive.
     keys: Option<TypeAhead>,
 }
 
-/// What became of a text.
+/// The result of handling one input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handled {
     Done(Outcome),
@@ -51,13 +52,13 @@ pub(crate) enum Handled {
 }
 
 impl<'a> Session<'a> {
-    /// Reaches or starts the cluster.
+    /// Connects to the cluster, or starts an embedded one.
     ///
     /// # Errors
-    /// Where there is none.
+    /// If neither is possible.
     pub(crate) fn start(sql: Sql, context: &'a Context, verbose: bool) -> Result<Self> {
         let request = session_request(&sql)?;
-        // Without -c the statements come from there.
+        // Without -c, standard input carries the statements, so queries cannot read it.
         let standard_input = !sql.texts.is_empty();
         let reached = reach_or_start(&sql.target, standard_input, context);
         let reached = context.runtime.block_on(reached)?;
@@ -76,12 +77,12 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Takes keys from the terminal while statements run.
+    /// Starts buffering the keys that are typed while statements run.
     pub(crate) fn listen(&mut self) {
         self.keys = Some(TypeAhead::new(self.context.interrupt.clone()));
     }
 
-    /// Returns the keys that were pressed, at the prompt.
+    /// Returns the buffered keys, if the session is interactive.
     pub(crate) fn keys(&mut self) -> Option<&mut TypeAhead> {
         self.keys.as_mut()
     }
@@ -103,7 +104,7 @@ impl<'a> Session<'a> {
             }
             Meta::Edit if self.keys.is_some() => return Handled::Edit,
             Meta::Edit => {
-                complain("error: \\e is for the prompt\n");
+                complain("error: \\e is only available at the interactive prompt\n");
                 Outcome::Failed
             }
             Meta::Help => {
@@ -111,7 +112,7 @@ impl<'a> Session<'a> {
                 Outcome::Finished
             }
             Meta::Unknown(message) => {
-                complain(&format!("error: {message}; \\? lists all\n"));
+                complain(&format!("error: {message}; type \\? for help\n"));
                 Outcome::Failed
             }
             Meta::Quit => return Handled::Quit,
@@ -133,7 +134,7 @@ impl<'a> Session<'a> {
             Ok(()) => Outcome::Finished,
             Err(error) => {
                 let file = file.unwrap_or(Path::new("")).display();
-                complain(&format!("error: write {file}: {error}\n"));
+                complain(&format!("error: cannot write {file}: {error}\n"));
                 Outcome::Failed
             }
         }
@@ -143,9 +144,9 @@ impl<'a> Session<'a> {
         let toggled = if self.records == Records::On { Records::Auto } else { Records::On };
         self.records = records.unwrap_or(toggled);
         complain(match self.records {
-            Records::On => "rows are shown as records\n",
-            Records::Off => "rows are shown as tables\n",
-            Records::Auto => "rows are shown as records where a table does not fit\n",
+            Records::On => "expanded display is on\n",
+            Records::Off => "expanded display is off\n",
+            Records::Auto => "expanded display is used automatically\n",
         });
         Outcome::Finished
     }
@@ -158,7 +159,7 @@ impl<'a> Session<'a> {
                 self.execute(&text, &file.display().to_string(), directory)
             }
             Err(error) => {
-                complain(&format!("error: read {}: {error}\n", file.display()));
+                complain(&format!("error: cannot read {}: {error}\n", file.display()));
                 Outcome::Failed
             }
         }
@@ -200,12 +201,12 @@ impl<'a> Session<'a> {
         outcome
     }
 
-    /// Makes a request of the session.
+    /// Builds a request for `text` in this session.
     fn request_of(&self, text: &str) -> ExecuteRequest {
         ExecuteRequest { text: text.to_owned(), ..self.request.clone() }
     }
 
-    /// Learns the names that can be completed.
+    /// Fetches the names for tab completion.
     pub(crate) fn refresh(&mut self, names: &Names) {
         let request = self.request_of("SHOW TABLES;");
         let mut operation = self.context.interrupt.begin();
@@ -214,7 +215,7 @@ impl<'a> Session<'a> {
             names.refresh(client, request).await;
             Ok(())
         };
-        // Names are a convenience: without an answer the prompt comes all the same.
+        // Completion is optional, so a failure must not block the prompt.
         let _ = wait(self.context, &mut self.keys, operation.or_interrupted(refresh));
     }
 
@@ -225,7 +226,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// Waits for work and takes the keys that are pressed meanwhile.
+/// Blocks on `work`, and buffers the keys that are typed meanwhile.
 fn wait<T>(context: &Context, keys: &mut Option<TypeAhead>, work: impl Future<Output = T>) -> T {
     match keys {
         Some(keys) => context.runtime.block_on(keys.during(work)),

@@ -1,4 +1,4 @@
-//! Lines that become statements.
+//! Assembles input lines into complete statements.
 
 use rainstorm_planner::Planner;
 
@@ -8,23 +8,23 @@ use super::Meta;
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     text: String,
-    /// Whether the text begins with an empty line for each that was taken before, so that errors
-    /// tell the lines of the whole input.
+    /// Whether the text is padded with a newline for each earlier line, so that errors report line
+    /// numbers of the whole input.
     counts_lines: bool,
 }
 
 impl Pending {
-    /// Takes statements of an input whose lines are counted.
+    /// Creates a buffer that preserves the line numbers of its input.
     pub(crate) fn of_input() -> Self {
         Self { text: String::new(), counts_lines: true }
     }
 
-    /// Tells whether no statement has been begun.
+    /// Returns whether no statement is in progress.
     pub(crate) fn is_empty(&self) -> bool {
         self.text.trim().is_empty()
     }
 
-    /// Adds a line and takes what is complete with it.
+    /// Adds a line. Returns the buffered text if the line completes it.
     pub(crate) fn push(&mut self, line: &str) -> Option<String> {
         let command = self.is_empty() && Meta::is_one_line(line);
         self.text.push_str(line);
@@ -34,7 +34,7 @@ impl Pending {
         None
     }
 
-    /// Takes all that there is.
+    /// Removes and returns the buffered text, complete or not.
     pub(crate) fn take(&mut self) -> Option<String> {
         let lines = if self.counts_lines { self.text.matches('\n').count() } else { 0 };
         let text = std::mem::replace(&mut self.text, "\n".repeat(lines));

@@ -1,4 +1,4 @@
-//! Local bytes at the end of a file in the cluster.
+//! `rainstorm fs append`.
 
 use std::path::Path as LocalPath;
 
@@ -12,7 +12,8 @@ use super::guard::check_writes;
 use super::paths::check_places;
 use crate::cli::error::{CliError, Result};
 
-/// Appends a local file, or standard input as it comes. Each append ends with a line unless that is too long for one.
+/// Appends a local file, or standard input as it arrives. Each append ends at a line break, unless
+/// the line is longer than one append.
 pub(super) async fn append(
     files: &Files,
     local: &LocalPath,
@@ -23,7 +24,7 @@ pub(super) async fn append(
         check_writes(&*files.store(), &[path]).await?;
     }
     check_places(&*files.store(), &[path]).await?;
-    let failed = |error| CliError::io(format!("read {}", local.display()), error);
+    let failed = |error| CliError::io(format!("cannot read {}", local.display()), error);
     let mut input: Box<dyn AsyncRead + Unpin> = if local == LocalPath::new("-") {
         Box::new(tokio::io::stdin())
     } else {

@@ -1,4 +1,4 @@
-//! Files out of the cluster.
+//! `rainstorm fs get`: resumable downloads.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -14,8 +14,8 @@ use super::transfer::{Transfer, distinct, files_of};
 use crate::cli::error::{CliError, Result};
 use crate::cli::progress::Meter;
 
-/// Copies files, and directories where that is asked for, to a local place: into it where it is a
-/// directory; without one here. All checks come before the first download.
+/// Downloads `paths` to `local`, or into it if it is a directory. The default is the current
+/// directory. All checks precede the first download.
 pub(super) async fn get(
     store: &dyn ObjectStore,
     paths: &[Path],
@@ -42,14 +42,14 @@ pub(super) async fn get(
     each(&distinct(transfers)?, async |Transfer { source, target }| {
         let parent = target.parent().map(PathBuf::from).unwrap_or_default();
         let made = tokio::fs::create_dir_all(&parent).await;
-        made.map_err(|error| CliError::io(format!("make {}", parent.display()), error))?;
+        made.map_err(|error| CliError::io(format!("cannot make {}", parent.display()), error))?;
         get_file(store, source, target).await
     })
     .await
 }
 
-/// Refuses a file in the place of a directory or below another file, and in a missing directory
-/// unless the command `makes_parents`.
+/// Fails if `target` is a directory or lies below a file. Also fails if its directory is missing,
+/// unless `makes_parents` is set.
 fn check_local_place(target: &LocalPath, makes_parents: bool) -> Result<()> {
     if target.is_dir() {
         return Err(CliError::new(format!("{} is a directory", target.display())));
@@ -68,13 +68,13 @@ fn check_local_place(target: &LocalPath, makes_parents: bool) -> Result<()> {
 }
 
 async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> Result<()> {
-    let failed = |error| CliError::io(format!("write {}", target.display()), error);
+    let failed = |error| CliError::io(format!("cannot write {}", target.display()), error);
     let mut result = store.get(path).await?;
     if std::fs::metadata(target).is_ok_and(|found| !found.is_file()) {
         let mut device = File::options().write(true).open(target).map_err(failed)?;
         return copy(result, |piece| device.write_all(piece).map_err(failed)).await;
     }
-    // A link stays one.
+    // Write through a symbolic link instead of replacing it.
     let place = target.canonicalize().unwrap_or_else(|_| target.to_owned());
     let mut partial = Partial::open(&place, &result.meta).map_err(failed)?;
     let kept = partial.length;

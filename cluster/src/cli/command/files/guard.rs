@@ -52,7 +52,5 @@ pub(super) async fn check_writes(store: &dyn ObjectStore, targets: &[&Path]) -> 
 }
 
 fn refusal(path: &Path, verb: &str) -> CliError {
-    CliError::new(format!(
-        "/{path} is where the cluster keeps what it needs: {verb} it with --force"
-    ))
+    CliError::new(format!("/{path} holds the cluster's system data: use --force to {verb} it"))
 }

@@ -1,4 +1,4 @@
-//! `rainstorm fs`: the cluster's files.
+//! `rainstorm fs`: file operations on SDFS.
 
 mod append;
 mod get;
@@ -40,7 +40,7 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Stdout, write_text};
 use crate::cli::reach::{not_running, owner, route};
 
-/// Looks into the cluster's files and copies to and from them.
+/// Runs an `fs` subcommand.
 pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
     let creates = matches!(fs.command, FsCommand::Put { .. } | FsCommand::Append { .. });
     let mut operation = context.interrupt.begin();
@@ -51,11 +51,11 @@ pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
     operation.or_interrupted(work).await
 }
 
-/// The files that a command works with.
+/// A handle to a cluster's files.
 pub(crate) enum Files {
-    /// Those of a cluster that runs.
+    /// The files of a running cluster.
     Served(RemoteStore),
-    /// Those of a directory, which this process holds meanwhile.
+    /// The files in a data directory, which this process has locked.
     AtRest(SdfsStore, DataDirectory),
 }
 
@@ -67,7 +67,7 @@ impl Files {
         }
     }
 
-    /// Returns them for what only a cluster can do that runs.
+    /// Returns the store for an operation that needs a running cluster.
     fn served(&self) -> Result<&RemoteStore> {
         match self {
             Self::Served(store) => Ok(store),
@@ -89,31 +89,32 @@ pub(super) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
     }
     if target.data.is_file() {
         let data = target.data.display();
-        return Err(CliError::new(format!("{data} is a file and no data directory")));
+        return Err(CliError::new(format!("{data} is a file, not a data directory")));
     }
     if let Some(owner) = owner(&target.data)? {
         let address = owner.address.ok_or_else(|| {
             let data = target.data.display();
-            CliError::new(format!("process that holds {data} cannot be reached yet"))
+            CliError::new(format!("the process that holds {data} cannot be reached yet"))
         })?;
         return remote(&address, context).await;
     }
     if !creates && !target.data.exists() {
         return Err(CliError::new(format!(
-            "there is no data directory {}: name one with --data DIR, or a cluster with --master",
+            "data directory {} does not exist: specify --data DIR or --master HOST:PORT",
             target.data.display()
         )));
     }
     at_rest(&target.data).await?.ok_or_else(|| {
         CliError::new(format!(
-            "{} is one of several nodes and cannot tell alone what files there are: start the masters and name \
-             one with --master HOST:PORT; where most are lost, see `rainstorm masters recover`",
+            "{} belongs to a cluster of several nodes and cannot be read offline: start the masters \
+             and use --master HOST:PORT; if a quorum is lost, see `rainstorm masters recover`",
             target.data.display()
         ))
 })
 }
 
-/// Opens the files of a directory that nobody holds; `None` unless its node is a cluster's only master.
+/// Opens the files in a data directory that no process holds. Returns `None` unless it belongs to a
+/// cluster's only master.
 pub(crate) async fn at_rest(data: &LocalPath) -> Result<Option<Files>> {
     let directory = DataDirectory::open_files(data)?;
     let config = Config::of(&directory, Arc::new(SystemClock));
@@ -189,14 +190,14 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
     }
 }
 
-/// Does something with each, and goes on where one fails.
+/// Runs `work` on each item. A failure is reported and does not stop the remaining items.
 async fn each<T>(all: &[T], mut work: impl AsyncFnMut(&T) -> Result<()>) -> Result<()> {
     let mut result = Ok(());
     for one in all {
         match work(one).await {
             Ok(()) => {}
             Err(error @ (CliError::OutputClosed | CliError::Interrupted)) => return Err(error),
-            // The only one is told by who asked.
+            // With a single item, the caller reports the error.
             Err(error) if all.len() == 1 => return Err(error),
             Err(error) => {
                 error.report();
@@ -215,13 +216,13 @@ async fn expand_all(store: &dyn ObjectStore, texts: &[String]) -> Result<Vec<Pat
     Ok(paths)
 }
 
-/// Lists what is in a directory, a file, or what wildcards match.
+/// Lists a directory, a file or the matches of a pattern.
 async fn list(store: &dyn ObjectStore, text: &str, recursive: bool) -> Result<()> {
     let paths = expand(store, text).await?;
     let mut lines = Vec::new();
     for path in &paths {
         match entry(store, path).await? {
-            None => return Err(CliError::new(format!("there is no file or directory /{path}"))),
+            None => return Err(CliError::new(format!("no such file or directory: /{path}"))),
             Some(Entry::File(meta)) => lines.push(file_line(&meta)),
             Some(Entry::Directory) if recursive => {
                 let files = store.list(Some(path)).try_collect::<Vec<_>>().await?;

@@ -1,4 +1,4 @@
-//! A local file that is not whole yet.
+//! A partially downloaded file, from which a download can resume.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
@@ -8,26 +8,26 @@ use std::path::{Path, PathBuf};
 use crc32c::Crc32cWriter;
 use object_store::ObjectMeta;
 
-/// What has come of one version of a file. Its length and checksum are noted beside it, so that whoever goes on with it
-/// knows that neither a crash nor anybody else has changed it.
+/// The downloaded prefix of one version of a file. A sidecar file records its length and checksum,
+/// so that a resumed download detects damage from a crash or another program.
 pub(super) struct Partial {
     pub(super) path: PathBuf,
     file: File,
     note: File,
-    /// Less than all when it is opened: a range has a byte at least.
+    /// After `open`, this is less than the file's size, because a range request cannot be empty.
     pub(super) length: u64,
     checksum: u32,
 }
 
 impl Partial {
-    /// Begins a hidden file beside `target`, or goes on with it.
+    /// Creates or reopens the hidden partial file beside `target`.
     pub(super) fn open(target: &Path, source: &ObjectMeta) -> io::Result<Self> {
         let version = format!("{:?} {:?}", target.file_name(), source.e_tag);
         let path = target
             .with_file_name(format!(".{:.16}.part", blake3::hash(version.as_bytes()).to_hex()));
         let file = File::options().read(true).append(true).create(true).open(&path)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(io::Error::other("another process writes it"));
+            return Err(io::Error::other("another process is writing it"));
         }
         let note = File::options()
             .read(true)
@@ -54,7 +54,7 @@ impl Partial {
     }
 }
 
-/// Returns the length and the checksum that are noted, if the file begins so.
+/// Returns the recorded length and checksum, if the file's prefix matches them.
 fn verified(file: &File, note: &File) -> Option<(u64, u32)> {
     let note = io::read_to_string(note).ok()?;
     let (length, checksum) = note.split_once(' ')?;

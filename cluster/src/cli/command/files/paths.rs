@@ -1,4 +1,4 @@
-//! Paths in the cluster, as people write them.
+//! Parses, expands and looks up SDFS paths.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +9,10 @@ use rainstorm_engine::connector::filesystem::Pattern;
 
 use crate::cli::error::{CliError, Result};
 
-/// Reads a path: /a/b, a/b or sdfs:///a/b.
+/// Parses a path: /a/b, a/b or sdfs:///a/b.
 pub(super) fn parse(path: &str) -> Result<Path> {
-    Path::parse(inner(path)).map_err(|error| CliError::failed(format!("path '{path}'"), &error))
+    Path::parse(inner(path))
+        .map_err(|error| CliError::failed(format!("invalid path '{path}'"), &error))
 }
 
 /// Appends a name as it is; [`Path::join`] would encode `ü`, `#` and `%`.
@@ -23,10 +24,10 @@ fn inner(path: &str) -> &str {
     path.strip_prefix("sdfs:").unwrap_or(path).trim_matches('/')
 }
 
-/// Returns the files and directories that a path with or without wildcards names.
+/// Expands a pattern into files and directories. A path without wildcards is returned unchecked.
 ///
 /// # Errors
-/// Where wildcards match nothing. Without them nothing is looked up.
+/// If a pattern matches nothing.
 pub(super) async fn expand(store: &dyn ObjectStore, text: &str) -> Result<Vec<Path>> {
     let (folder, Some(pattern)) = Pattern::split(inner(text)) else {
         return Ok(vec![parse(text)?]);
@@ -57,14 +58,14 @@ pub(super) async fn expand(store: &dyn ObjectStore, text: &str) -> Result<Vec<Pa
     Ok(found.into_iter().collect())
 }
 
-/// What is at a path.
+/// A file or a directory.
 #[derive(Debug, Clone)]
 pub(super) enum Entry {
     File(ObjectMeta),
     Directory,
 }
 
-/// Looks up what is at a path, if there is anything.
+/// Looks up a path.
 pub(super) async fn entry(store: &dyn ObjectStore, path: &Path) -> Result<Option<Entry>> {
     if path.as_ref().is_empty() {
         return Ok(Some(Entry::Directory));
@@ -81,7 +82,7 @@ pub(super) async fn entry(store: &dyn ObjectStore, path: &Path) -> Result<Option
 /// Finds a file.
 ///
 /// # Errors
-/// Where there is none, or a directory.
+/// If the path does not exist or is a directory.
 pub(super) async fn file(store: &dyn ObjectStore, path: &Path) -> Result<ObjectMeta> {
     match entry(store, path).await? {
         Some(Entry::File(meta)) => Ok(meta),
@@ -90,8 +91,8 @@ pub(super) async fn file(store: &dyn ObjectStore, path: &Path) -> Result<ObjectM
     }
 }
 
-/// Refuses files in the place of a directory, or below another file. The store takes both, as S3 does, but no local
-/// disk could have a copy of them.
+/// Fails if a path is a directory or lies below a file. The store accepts both, as S3 does, but
+/// such files could not be copied to a local disk.
 pub(super) async fn check_places(store: &dyn ObjectStore, paths: &[&Path]) -> Result<()> {
     let mut parents = BTreeSet::new();
     for path in paths {
@@ -103,7 +104,7 @@ pub(super) async fn check_places(store: &dyn ObjectStore, paths: &[&Path]) -> Re
     }
     for parent in parents {
         match store.head(&parent).await {
-            Ok(_) => return Err(CliError::new(format!("/{parent} is a file and no directory"))),
+            Ok(_) => return Err(CliError::new(format!("/{parent} is a file, not a directory"))),
             Err(object_store::Error::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),
         }

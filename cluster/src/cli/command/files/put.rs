@@ -1,4 +1,4 @@
-//! Local files into the cluster.
+//! `rainstorm fs put`: uploads.
 
 use std::path::{Path as LocalPath, PathBuf};
 
@@ -19,15 +19,15 @@ use crate::cli::progress::Meter;
 
 /// The name that stands for standard input.
 const STDIN: &str = "-";
-/// What is read of a local file at a time.
+/// The size of one part of an upload.
 const PART_BYTES: usize = 4 << 20;
-/// Parts that are on their way at a time.
+/// The maximum number of parts in flight.
 const PARTS_AHEAD: usize = 4;
 
-/// How files are copied.
+/// The flags of `fs put`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct How {
-    /// Whether directories are, with all that is in them.
+    /// Whether directories are copied.
     pub(super) recursive: bool,
     /// Whether a file that exists is an error.
     pub(super) create: bool,
@@ -35,8 +35,8 @@ pub(super) struct How {
     pub(super) force: bool,
 }
 
-/// Copies local files to a path: into it where it is a directory, or several are copied.
-/// All checks come before the first upload.
+/// Uploads local files to a path, or into it if it is a directory or there are several files. All
+/// checks precede the first upload.
 pub(super) async fn put(
     store: &dyn ObjectStore,
     locals: &[PathBuf],
@@ -48,15 +48,16 @@ pub(super) async fn put(
     let mut transfers = Vec::new();
     for local in locals {
         let stdin = local == LocalPath::new(STDIN);
-        // Of `.` the directory's own name.
+        // For `.`, use the directory's real name.
         let whole = local.canonicalize().unwrap_or_default();
         let target = match local.file_name().or(whole.file_name()) {
             _ if !into => path.clone(),
             Some(name) if !stdin => child(&path, &name.to_string_lossy())?,
             _ => {
-                let what = if stdin { "standard input" } else { "that" };
-                let text =
-                    format!("'{text}' is a directory: name the file, for {what} has no name");
+                let what = if stdin { "standard input" } else { "the source" };
+                let text = format!(
+                    "'{text}' is a directory: specify a file name, because {what} has none"
+                );
                 return Err(CliError::new(text));
             }
         };
@@ -79,7 +80,7 @@ pub(super) async fn put(
 
 /// Returns the transfers that bring one local file or directory to `target`.
 fn plan(local: &LocalPath, target: Path, how: How) -> Result<Vec<Transfer<PathBuf, Path>>> {
-    let read = |error| CliError::io(format!("read {}", local.display()), error);
+    let read = |error| CliError::io(format!("cannot read {}", local.display()), error);
     if local == LocalPath::new(STDIN) || !local.metadata().map_err(read)?.is_dir() {
         return Ok(vec![Transfer { source: local.to_owned(), target }]);
     }
@@ -95,7 +96,7 @@ fn plan(local: &LocalPath, target: Path, how: How) -> Result<Vec<Transfer<PathBu
 }
 
 async fn put_file(store: &dyn ObjectStore, local: &LocalPath, path: &Path, how: How) -> Result<()> {
-    let read = |error| CliError::io(format!("read {}", local.display()), error);
+    let read = |error| CliError::io(format!("cannot read {}", local.display()), error);
     let file = tokio::fs::File::open(local).await.map_err(read)?;
     let size = file.metadata().await.map_err(read)?.len();
     upload(store, path, file, Some(size), how.create).await
@@ -107,11 +108,11 @@ fn files_under(directory: &LocalPath) -> Result<Vec<PathBuf>> {
     let mut directories = vec![PathBuf::new()];
     while let Some(below) = directories.pop() {
         let here = directory.join(&below);
-        let read = |error| CliError::io(format!("read {}", here.display()), error);
+        let read = |error| CliError::io(format!("cannot read {}", here.display()), error);
         for item in std::fs::read_dir(&here).map_err(read)? {
             let item = item.map_err(read)?;
             let path = below.join(item.file_name());
-            // What a link leads to may contain the link.
+            // Links to directories are not followed, because they may form a cycle.
             if item.file_type().map_err(read)?.is_dir() {
                 directories.push(path);
             } else if item.path().is_file() {
@@ -136,12 +137,12 @@ async fn upload(
         store.put_opts(path, first.into(), PutOptions::from(mode)).await?;
         return Ok(());
     }
-    // An upload in parts has no condition, and a move has.
+    // A multipart upload cannot be conditional, but a rename can.
     let aside = create.then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));
     let mut target = store.put_multipart(aside.as_ref().unwrap_or(path)).await?;
     let meter = Meter::new(format!("/{path}"), size);
     if let Err(error) = upload_parts(&mut *target, first, input, meter).await {
-        // What was uploaded is swept in any case.
+        // If the abort fails, garbage collection removes the uploaded parts.
         let _ = target.abort().await;
         return Err(error);
     }
@@ -172,10 +173,10 @@ async fn upload_parts(
     puts.try_buffer_unordered(PARTS_AHEAD).map_ok(|bytes| meter.add(bytes)).try_collect().await
 }
 
-/// Reads a whole part, or what is left.
+/// Reads a full part, or the rest of the input.
 async fn read_part(input: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>> {
     let mut part = Vec::with_capacity(PART_BYTES);
     let read = input.take(PART_BYTES as u64).read_to_end(&mut part).await;
-    read.map_err(|error| CliError::io("read the local file", error))?;
+    read.map_err(|error| CliError::io("cannot read the local file", error))?;
     Ok(part)
 }

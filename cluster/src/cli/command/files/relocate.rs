@@ -1,4 +1,4 @@
-//! Files that are copied or moved within the cluster: their bytes stay where they are.
+//! `rainstorm fs cp` and `mv`. Both change only metadata; no chunk is copied.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +12,11 @@ use super::paths::{check_places, child, is_directory, parse};
 use super::transfer::{Transfer, distinct, files_of};
 use crate::cli::error::{CliError, Result};
 
-/// How files get to another path.
+/// Whether files are copied or moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum How {
     Copy {
-        /// Whether directories are copied, with all that is in them.
+        /// Whether directories are copied.
         recursive: bool,
     },
     Move,
@@ -64,14 +64,14 @@ async fn plan(
     force: bool,
 ) -> Result<Vec<Transfer<Path, Path>>> {
     if target.prefix_matches(path) {
-        return Err(CliError::new(format!("/{target} is /{path} itself, or in it")));
+        return Err(CliError::new(format!("cannot copy or move /{path} into itself, /{target}")));
     }
     let is_guarded = how == How::Move && !force;
     if is_guarded {
         check_removal(store, path, "move").await?;
     }
     let recursive = how != How::Copy { recursive: false };
-    let missing = || format!("there is no file or directory /{path}");
+    let missing = || format!("no such file or directory: /{path}");
     let transfer = |source: Path| {
         let below = source.prefix_match(path).into_iter().flatten();
         let target = below.fold(target.clone(), Path::join);

@@ -1,4 +1,4 @@
-//! Files that go.
+//! `rainstorm fs rm`.
 
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use object_store::path::Path;
@@ -46,7 +46,7 @@ async fn remove(store: &dyn ObjectStore, path: &Path, recursive: bool) -> Result
         }
     }
     if !recursive && is_directory(store, path).await? {
-        let text = format!("/{path} is a directory: remove it and all that is in it with -r");
+        let text = format!("/{path} is a directory: use -r to remove it and its contents");
         return Err(CliError::new(text));
     }
     let path = file(store, path).await?.location;

@@ -1,4 +1,4 @@
-//! How much there is in directories.
+//! `rainstorm fs du`.
 
 use std::collections::BTreeMap;
 
@@ -26,10 +26,10 @@ pub(super) async fn sizes(store: &dyn ObjectStore, path: &Path) -> Result<()> {
         }
     }
     if sizes.is_empty() {
-        // A file has none below it.
+        // The path may be a file.
         let file = super::file(store, path)
             .await
-            .map_err(|_| CliError::new(format!("there is no file or directory /{path}")))?;
+            .map_err(|_| CliError::new(format!("no such file or directory: /{path}")))?;
         sizes.insert(path.to_string(), (file.size, 1));
     }
     let line = |(path, (bytes, files)): (String, (u64, u64))| {

@@ -1,4 +1,4 @@
-//! The end of a file, and what is appended to it.
+//! `rainstorm fs tail`.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use super::show_content;
 use crate::cli::error::Result;
 use crate::cli::execute::complain;
 
-/// How much is read at a time in the search for the beginning of a line.
+/// The block size for scanning backwards for line breaks.
 const BLOCK_BYTES: u64 = 64 << 10;
 
 /// Shows the last lines of a file, and returns its size.
@@ -22,7 +22,7 @@ pub(super) async fn tail(store: &dyn ObjectStore, path: &Path, lines: usize) -> 
     Ok(file.size)
 }
 
-/// Shows the last lines of a file and then all that is written at its path.
+/// Prints the last lines of a file, then everything that is written to its path.
 pub(super) async fn follow(store: &RemoteStore, path: &Path, lines: usize) -> Result<()> {
     let mut changes = store.watch(path, store.last_index().await?);
     let mut shown = tail(store, path, lines).await?;
@@ -34,7 +34,7 @@ pub(super) async fn follow(store: &RemoteStore, path: &Path, lines: usize) -> Re
             complain(&format!("/{path} has been replaced; following the new file\n"));
             shown = 0;
         }
-        // Where it is gone or shorter by now, a later change says so.
+        // If the file has since been removed or replaced, a later change reports that.
         if let Err(error) = show(store, path, shown..written.end).await
             && matches!(entry(store, path).await?, Some(Entry::File(now)) if now.size >= written.end)
         {
@@ -54,7 +54,7 @@ async fn start_of_last(
     if lines == 0 {
         return Ok(file.size);
     }
-    // A newline at the very end begins no line.
+    // A final newline does not start another line.
     let mut end = file.size.saturating_sub(1);
     while end > 0 {
         let start = end.saturating_sub(BLOCK_BYTES);

@@ -105,5 +105,5 @@ pub(super) async fn files_of(
 /// Returns the error for a directory that is copied without `-r`.
 pub(super) fn needs_recursion(directory: &LocalPath) -> CliError {
     let directory = directory.display();
-    CliError::new(format!("{directory} is a directory: copy it and all that is in it with -r"))
+    CliError::new(format!("{directory} is a directory: use -r to copy it and its contents"))
 }

@@ -1,4 +1,4 @@
-//! Directories as trees.
+//! `rainstorm fs tree`.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use super::paths::entry;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_text;
 
-/// What is in a directory, by name.
+/// A directory's entries, by name.
 #[derive(Default)]
 struct Tree(BTreeMap<String, Tree>);
 
-/// Shows all that is below a path.
+/// Prints the tree below `path`.
 pub(super) async fn tree(store: &dyn ObjectStore, path: &Path) -> Result<()> {
     if entry(store, path).await?.is_none() {
-        return Err(CliError::new(format!("there is no file or directory /{path}")));
+        return Err(CliError::new(format!("no such file or directory: /{path}")));
     }
     let (mut root, mut files) = (Tree::default(), store.list(Some(path)));
     while let Some(file) = files.try_next().await? {

@@ -1,4 +1,4 @@
-//! Shows what is logged while it is logged.
+//! `rainstorm logs --follow`: streams new lines from all nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,32 +13,32 @@ use uuid::Uuid;
 use super::Screen;
 use crate::cli::error::Result;
 
-/// Time between two looks at which nodes there are.
+/// How often the member list is polled.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long lines of a node wait for those of others that were logged before them.
+/// How long a line is buffered, so that earlier lines from other nodes can be sorted before it.
 const GATHERING_TIME: Duration = Duration::from_millis(40);
-/// Answers that may wait to be shown.
+/// The capacity of the channel from the nodes' streams.
 const ANSWERS_WAITING: usize = 16;
 
-/// Nodes that are followed.
+/// The log streams of all followed nodes.
 pub(super) struct Following {
     sources: Sources,
-    /// When it began, in µs since 1970. Of nodes that come later, nothing older is shown.
+    /// When following began, in µs since 1970. Older lines of nodes that join later are skipped.
     since_us: i64,
     nodes: BTreeMap<Uuid, Followed>,
     answers: mpsc::Receiver<Said>,
     sender: mpsc::Sender<Said>,
 }
 
-/// What a node has said; none that nothing follows.
+/// A message from a node's stream; `None` marks the end of the stream.
 type Said = (Uuid, Option<Answer>);
 
 struct Followed {
     name: String,
-    /// The number of the line behind those that came.
+    /// The number of the next line to request.
     next: u64,
     is_there: bool,
-    /// Whether the cluster's files have been asked for the last lines of it.
+    /// Whether the node's last lines have been read from the archive.
     is_over: bool,
 }
 
@@ -48,11 +48,11 @@ impl Following {
         Self { sources, since_us, nodes: BTreeMap::new(), answers, sender }
     }
 
-    /// Takes what a source says from now on.
+    /// Starts forwarding a source's messages.
     pub(super) fn add(&mut self, mut source: Source, next: u64) {
         let (uuid, sender) = (source.uuid, self.sender.clone());
         let name = source.name.clone();
-        // Of one that was lost before it said anything, nothing older is shown either.
+        // If the node was lost before it sent a line, skip its older lines too.
         let next = if next == 0 { u64::try_from(self.since_us).unwrap_or(0) } else { next };
         let known = self.nodes.entry(uuid);
         let known = known.or_insert(Followed { name, next, is_there: true, is_over: false });
@@ -67,7 +67,7 @@ impl Following {
         });
     }
 
-    /// Leaves nodes alone that are gone already: what they had said has been shown.
+    /// Marks nodes that are already gone as finished: the initial search has printed their lines.
     pub(super) fn leave(&mut self, members: &[MemberStatus]) {
         for member in members.iter().filter(|member| is_gone(member)) {
             let uuid = Uuid::try_parse(&member.uuid).unwrap_or_default();
@@ -77,7 +77,7 @@ impl Following {
         }
     }
 
-    /// Shows lines as they come, for a while.
+    /// Prints lines as they arrive, until the member list is due to be polled.
     pub(super) async fn show(&mut self, screen: &mut Screen) -> Result<()> {
         let look = SystemClock.instant() + LOOK_INTERVAL;
         while SystemClock.instant() < look {
@@ -115,12 +115,13 @@ impl Following {
             }
             Some(Answer::Live(next)) => node.next = node.next.max(next),
             Some(Answer::Count(_)) => {}
-            // It may come back, and the cluster's files may have the rest.
+            // The node may return, or the archive may have its remaining lines.
             Some(Answer::Lost) | None => node.is_there = false,
         }
     }
 
-    /// Follows nodes that have come or come back, and looks for the last lines of those that are gone.
+    /// Follows nodes that have joined or returned, and reads the last lines of departed nodes from
+    /// the archive.
     pub(super) async fn look(&mut self, members: &[MemberStatus], screen: &mut Screen) {
         let wanted = |member: &&MemberStatus| self.sources.wants(&member.name);
         for member in members.iter().filter(wanted).cloned().collect::<Vec<_>>() {
@@ -135,7 +136,7 @@ impl Following {
             };
             match self.sources.go_on(&member, next).await {
                 Some(source) => self.add(source, next),
-                None if is_gone(&member) => screen.trouble(&member.name, "it is gone"),
+                None if is_gone(&member) => screen.trouble(&member.name, "the node is gone"),
                 None => {}
             }
             if let Some(node) = self.nodes.get_mut(&uuid) {

@@ -20,16 +20,16 @@ use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::reach::{owner, reach_or_start};
 
-/// Bytes that are read at once.
+/// The size of one read.
 const BLOCK_BYTES: usize = 64 << 10;
-/// Bytes of lines that are sent together.
+/// The size at which a batch of lines is sent.
 const SENT_BYTES: usize = 2 << 20;
-/// What files of gzip and zstd begin with.
+/// The magic numbers of gzip and zstd.
 const COMPRESSED: [&[u8]; 2] = [b"\x1f\x8b", b"\x28\xb5\x2f\xfd"];
 
-/// Adds the lines of files to the log of a node, which runs for as long where no cluster does.
+/// Imports files into a node's log. If no cluster is running, starts an embedded one meanwhile.
 pub(super) async fn import(arguments: &Import, context: &Context) -> Result<()> {
-    // Before the first line: whoever tries again would have it twice.
+    // Check all files first, because a retry would import the earlier files twice.
     for file in &arguments.files {
         let metadata = std::fs::metadata(file).map_err(|error| unread(file, error))?;
         if metadata.is_dir() {
@@ -50,22 +50,24 @@ pub(super) async fn import(arguments: &Import, context: &Context) -> Result<()> 
 async fn import_all(arguments: &Import, context: &Context) -> Result<()> {
     let node = choose(arguments, list(&arguments.target, context).await?)?;
     let connection = connection(&node.address, &Caller::of_command(context.key.clone()));
-    let connection = connection.map_err(|error| CliError::failed("reach a node", &error))?;
+    let connection = connection.map_err(|error| CliError::failed("cannot reach a node", &error))?;
     let mut client = LogsClient::new(connection);
     for file in &arguments.files {
         let lines = import_file(file, &arguments.format, &mut client).await?;
-        let told = format!("{}: {lines} lines into the log of {}\n", file.display(), node.name);
+        let told =
+            format!("{}: {lines} lines imported into the log of {}\n", file.display(), node.name);
         write_results(told.as_bytes())?;
     }
     Ok(())
 }
 
-/// Returns the node that is named, else the one whose address is given, else the master that leads.
+/// Returns the node named by `--node`, or else the node at `--master`, or else the leader.
 fn choose(arguments: &Import, mut members: Vec<MemberStatus>) -> Result<MemberStatus> {
     let Import { node, target, .. } = arguments;
     members.retain(|it| !is_gone(it) && node.as_ref().is_none_or(|name| *name == it.name));
     let rank = |it: &MemberStatus| (target.master.as_ref() == Some(&it.address), it.leading_term);
-    let unknown = || CliError::new(format!("there is no node {}", node.as_deref().unwrap_or("")));
+    let unknown =
+        || CliError::new(format!("node {} does not exist", node.as_deref().unwrap_or("")));
     members.into_iter().max_by_key(rank).ok_or_else(unknown)
 }
 
@@ -82,7 +84,9 @@ async fn import_file(
     loop {
         let length = file.read(&mut block).await.map_err(failed)?;
         if count == 0 && COMPRESSED.iter().any(|mark| block.starts_with(mark)) {
-            return Err(CliError::new(format!("{name} is compressed: import <(zcat {name})")));
+            return Err(CliError::new(format!(
+                "{name} is compressed: decompress it, or import <(zcat {name})"
+            )));
         }
         let lacks_end = length == 0 && buffer.has_text();
         buffer.push(if lacks_end { b"\n" } else { &block[..length] }, |line| {
@@ -102,5 +106,5 @@ async fn import_file(
 }
 
 fn unread(file: &Path, error: std::io::Error) -> CliError {
-    CliError::io(format!("read {}", file.display()), error)
+    CliError::io(format!("cannot read {}", file.display()), error)
 }

@@ -1,4 +1,4 @@
-//! `rainstorm logs`.
+//! `rainstorm logs`: searches the logs of all nodes and merges the results.
 
 mod follow;
 mod import;
@@ -29,21 +29,21 @@ use crate::cli::execute::complain;
 use crate::cli::output::{output_closed, write_results};
 use crate::cli::reach::{owner, reach_any, route};
 
-/// Lines that are shown before those that are followed.
+/// The number of existing lines that `--follow` prints first.
 const LINES_BEFORE: u64 = 10;
-/// Looks at which no node of the cluster answers, one after the other, until nobody is followed any more.
+/// The number of consecutive unanswered polls after which `--follow` gives up.
 const SILENT_LOOKS: usize = 10;
-/// Bytes that are written together.
+/// The size of the output buffer.
 const WRITTEN_BYTES: usize = 64 << 10;
 
-/// Shows what nodes have logged.
+/// Runs `rainstorm logs` or its subcommand.
 pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
     if let Some(LogsCommand::Import(import)) = &arguments.command {
         return import::import(import, context).await;
     }
     let now_us = SystemClock::now_us();
     let request = request(arguments, now_us)?;
-    check(&request).map_err(|error| CliError::new(format!("bad --grep: {error}")))?;
+    check(&request).map_err(|error| CliError::new(format!("invalid --grep: {error}")))?;
     if request.since_us.zip(request.until_us).is_some_and(|(since, until)| since > until) {
         return Err(CliError::new("--since is later than --until"));
     }
@@ -61,7 +61,7 @@ pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
         Err(CliError::Interrupted) if arguments.follow => Ok(()),
         Ok(()) if screen.is_incomplete => Err(CliError::Incomplete),
         Ok(()) if screen.is_first && !screen.counts => {
-            complain("note: there are no such lines\n");
+            complain("note: no matching lines\n");
             Ok(())
         }
         shown => shown,
@@ -72,7 +72,7 @@ fn request(arguments: &Logs, now_us: i64) -> Result<SearchRequest> {
     let time = |text: &Option<String>, flag: &str| match text {
         Some(text) => time::parse(text, now_us).map(Some).ok_or_else(|| {
             let expected = "expected a time such as '2001-02-03 04:05', or 10m for ten minutes ago";
-            CliError::new(format!("bad {flag} '{text}': {expected}"))
+            CliError::new(format!("invalid {flag} '{text}': {expected}"))
         }),
         None => Ok(None),
     };
@@ -98,7 +98,7 @@ fn request(arguments: &Logs, now_us: i64) -> Result<SearchRequest> {
     })
 }
 
-/// Shows the logs in a directory that no process has: that of its node, and those in its files.
+/// Searches a data directory that no process holds: its node's own log, and the archive.
 async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) -> Result<()> {
     let data = &arguments.target.data;
     if arguments.follow {
@@ -106,13 +106,13 @@ async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) 
         return Err(CliError::new(format!("no cluster is running on {data}: nothing to follow")));
     }
     let has_files = data.join(FILES_DIRECTORY).is_dir();
-    // Only a cluster's one master has lines of other nodes.
+    // Only a cluster's sole master can read the archived logs of other nodes offline.
     let files = if has_files { files::at_rest(data).await? } else { None };
     let uuid = match &files {
         Some(Files::AtRest(_, directory)) => directory.identity().node_id,
         _ => uuid::Uuid::nil(),
     };
-    let failed = |error| CliError::io(format!("read the log in {}", data.display()), error);
+    let failed = |error| CliError::io(format!("cannot read the log in {}", data.display()), error);
     let log = AtRest::open(&data.join(logs::DIRECTORY)).map_err(failed)?;
     let (caller, nodes) = (Caller::default(), arguments.node.clone());
     let store = files.as_ref().map(Files::store);
@@ -121,7 +121,7 @@ async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) 
     screen.merge(&mut Merge::new(begun)).await
 }
 
-/// Shows the logs of a cluster's nodes.
+/// Searches the logs of a running cluster.
 async fn running(
     arguments: &Logs,
     request: SearchRequest,
@@ -139,16 +139,16 @@ async fn running(
     if begun.is_empty() && troubles.is_empty() && lost.is_empty() && !arguments.node.is_empty() {
         let names: Vec<_> = members.iter().map(|member| &*member.name).collect();
         let (wanted, names) = (arguments.node.join(", "), names.join(", "));
-        return Err(CliError::new(format!("there is no node {wanted}; there are {names}")));
+        return Err(CliError::new(format!("node {wanted} does not exist; the nodes are {names}")));
     }
     for (node, trouble) in &troubles {
         screen.trouble(node, trouble);
     }
     for node in lost {
-        screen.trouble(&node, "it is gone, and the cluster's files have none");
+        screen.trouble(&node, "the node is gone, and its log was not archived");
     }
     for node in gone {
-        complain(&format!("note: {node} is gone: its lines are from the cluster's files\n"));
+        complain(&format!("note: {node} is gone: its lines come from the archive\n"));
     }
     let mut merge = Merge::new(begun);
     screen.merge(&mut merge).await?;
@@ -164,7 +164,7 @@ async fn running(
             shown = following.show(screen) => shown?,
             () = output_closed() => return Err(CliError::OutputClosed),
         }
-        // Any node says who is there, whichever has been asked before.
+        // Ask any node for the member list, because the first contact may be gone.
         let target =
             Target { master: Some(addresses(&members, false)), ..arguments.target.clone() };
         silent += 1;
@@ -173,7 +173,7 @@ async fn running(
             following.look(&members, screen).await;
         }
     }
-    Err(CliError::new("no node of the cluster answers any more"))
+    Err(CliError::new("no node of the cluster is responding"))
 }
 
 async fn list(target: &Target, context: &Context) -> Result<Vec<MemberStatus>> {
@@ -182,7 +182,7 @@ async fn list(target: &Target, context: &Context) -> Result<Vec<MemberStatus>> {
     Ok(listed.into_inner().members)
 }
 
-/// Returns where nodes listen that are there, or masters alone.
+/// Returns the addresses of the nodes that are not gone, or only of such masters.
 fn addresses(members: &[MemberStatus], masters: bool) -> String {
     let is_asked = |member: &&MemberStatus| {
         !is_gone(member) && (!masters || member.roles.iter().any(|role| role == "master"))
@@ -191,7 +191,7 @@ fn addresses(members: &[MemberStatus], masters: bool) -> String {
     addresses.collect::<Vec<_>>().join(",")
 }
 
-/// What has been shown, and what is about to be.
+/// Buffers and prints log lines, and tracks whether any may be missing.
 struct Screen {
     shown: Shown,
     counts: bool,
@@ -210,10 +210,10 @@ impl Screen {
         Self { shown, counts, last, is_first: true, is_incomplete: false, out }
     }
 
-    /// Says that lines of a node may be missing.
+    /// Warns that lines from a node may be missing.
     fn trouble(&mut self, node: &str, trouble: &str) {
         self.is_incomplete = true;
-        complain(&format!("warning: lines of {node} may be missing: {trouble}\n"));
+        complain(&format!("warning: lines from {node} may be missing: {trouble}\n"));
     }
 
     fn line(&mut self, found: &Found) -> Result<()> {
@@ -228,10 +228,10 @@ impl Screen {
         written
     }
 
-    /// Shows all that was logged before it was asked for.
+    /// Prints the results of the initial search.
     async fn merge(&mut self, merge: &mut Merge) -> Result<()> {
         let (mut count, mut matches) = (0, 0);
-        // Of the last lines of each node, only the last of all are shown.
+        // Each node sends its last N lines; only the last N overall are printed.
         let mut waiting = VecDeque::new();
         while let Some(merged) = merge.next().await {
             match (merged, self.last) {

@@ -1,4 +1,4 @@
-//! Lines of logs as people and programs read them.
+//! Formats log lines as text or JSON.
 
 use chrono::DateTime;
 use rainstorm_engine::escape;
@@ -7,21 +7,21 @@ use serde_json::Value;
 
 use crate::cli::args::LogFormat;
 
-/// Fields that are beside the message, and not among the others.
+/// Fields that are top-level keys in JSON, instead of members of `fields`.
 const OF_TASKS: [&str; 4] = ["job_id", "operator", "subtask", "attempt"];
 
-/// How lines are written.
+/// Formats log lines.
 #[derive(Debug)]
 pub(super) struct Shown {
     pub(super) format: LogFormat,
-    /// What of them, if not all.
+    /// The fields to print; empty for all.
     pub(super) fields: Vec<String>,
-    /// Whether lines are left out between some of them.
+    /// Whether `--` separates groups of context lines.
     pub(super) has_gaps: bool,
 }
 
 impl Shown {
-    /// Writes a line, which is the first or comes after others.
+    /// Appends a line to `out`.
     pub(super) fn write(&self, found: &Found, is_first: bool, out: &mut Vec<u8>) {
         match self.format {
             LogFormat::Json => out.extend(self.json(found).into_bytes()),
@@ -64,7 +64,7 @@ impl Shown {
     }
 }
 
-/// Writes an object whose members are in an order that people like.
+/// Formats a JSON object and preserves the order of its members.
 fn object(members: impl Iterator<Item = (String, Value)>) -> String {
     let members = members.map(|(name, value)| format!("{}:{value}", Value::from(name)));
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
@@ -87,7 +87,8 @@ fn value(found: &Found, name: &str) -> Option<String> {
     })
 }
 
-/// Writes a text so that it cannot look like another line, nor tell a terminal to do anything.
+/// Appends `text` with control characters escaped and continuation lines indented, so that it can
+/// neither imitate another line nor control the terminal.
 fn push_plain(text: &str, out: &mut Vec<u8>) {
     for (index, line) in escape::text(text).split('\n').enumerate() {
         if index > 0 {

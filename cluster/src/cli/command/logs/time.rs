@@ -1,14 +1,14 @@
-//! Times as people say them.
+//! Parses the values of `--since` and `--until`.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
 use rainstorm_base::units::parse_duration;
 
-/// What a time may look like, in UTC.
+/// The accepted formats. All are in UTC.
 const WITH_DAY: [&str; 4] =
     ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M"];
 const OF_DAY: [&str; 2] = ["%H:%M:%S%.f", "%H:%M"];
 
-/// Returns what a text means, in µs since 1970; `None` where it is no time.
+/// Parses an absolute or relative time into µs since 1970.
 pub(super) fn parse(text: &str, now_us: i64) -> Option<i64> {
     let text = text.trim();
     if let Some(ago) = parse_duration(text) {

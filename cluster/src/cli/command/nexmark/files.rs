@@ -1,4 +1,4 @@
-//! The directories of events: those that are read, and the one that is written.
+//! Checks the Parquet directories of `--input` and `--write`.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,17 +11,17 @@ use crate::cli::error::{CliError, Result};
 /// Returns how many rows the Parquet files of a directory have.
 ///
 /// # Errors
-/// Where the directory or a file of it cannot be read, or it has no files.
+/// If the directory is empty, or it or a file in it cannot be read.
 pub(super) fn num_rows(directory: &Path) -> Result<u64> {
     let files = visible_files(directory)
-        .map_err(|error| CliError::io(format!("read {}", directory.display()), error))?;
+        .map_err(|error| CliError::io(format!("cannot read {}", directory.display()), error))?;
     if files.is_empty() {
-        return Err(CliError::new(format!("there are no files in {}", directory.display())));
+        return Err(CliError::new(format!("directory {} contains no files", directory.display())));
     }
     let mut rows = 0;
     for path in files {
         let failed = |error: &dyn std::error::Error| {
-            CliError::failed(format!("read {}", path.display()), error)
+            CliError::failed(format!("cannot read {}", path.display()), error)
         };
         let file = File::open(&path).map_err(|error| failed(&error))?;
         let reader = SerializedFileReader::new(file).map_err(|error| failed(&error))?;
@@ -30,11 +30,10 @@ pub(super) fn num_rows(directory: &Path) -> Result<u64> {
     Ok(rows)
 }
 
-/// Refuses to write into a directory with something in it: it would be read together with the new
-/// events.
+/// Checks that a directory is empty. Existing files would be read together with the new events.
 ///
 /// # Errors
-/// Where something is in the directory, or it cannot be read.
+/// If the directory is not empty or cannot be read.
 pub(super) fn check_empty(directory: &Path) -> Result<()> {
     match visible_files(directory) {
         Ok(files) if files.is_empty() => Ok(()),
@@ -43,12 +42,12 @@ pub(super) fn check_empty(directory: &Path) -> Result<()> {
             directory.display()
         ))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(CliError::io(format!("read {}", directory.display()), error)),
+        Err(error) => Err(CliError::io(format!("cannot read {}", directory.display()), error)),
     }
 }
 
-/// Lists the files that a table of the directory has; names that begin with a dot or an underscore
-/// are hidden from it.
+/// Lists the files that a table over the directory reads. It skips names that begin with a dot or
+/// an underscore.
 fn visible_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {

@@ -1,24 +1,24 @@
-//! What this process has used of the machine, from /proc; zero where there is none.
+//! Reads this process's CPU time and peak memory from /proc. Both are zero without /proc.
 
 use std::fs;
 
 /// Ticks per second of the times in /proc: a constant of Linux's interface.
 const TICKS: f64 = 100.0;
 
-/// What this process has used.
+/// The resource usage of this process.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Usage {
     pub(super) cpu_seconds: f64,
 }
 
-/// Returns what this process has used so far.
+/// Returns the usage so far.
 pub(super) fn usage() -> Usage {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     Usage { cpu_seconds: cpu_seconds(&stat).unwrap_or(0.0) }
 }
 
 impl Usage {
-    /// Returns the most memory that this process has had resident.
+    /// Returns the peak resident set size.
     pub(super) fn peak_memory_bytes() -> u64 {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         peak_memory_bytes(&status).unwrap_or(0)

@@ -26,12 +26,12 @@ use crate::cli::execute::{Outcome, Screen, complain, execute};
 use crate::cli::output::{Format, show_batch, write_results};
 use crate::cli::reach::reach_or_start;
 
-/// How long a child may take to tidy up before it is killed.
+/// How long a child may take to clean up before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Rows of the side table of q13.
 const SIDE_ROWS: u32 = 10_000;
 
-/// What was measured of a query.
+/// The measurements of one query.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Measurement {
     query: String,
@@ -43,7 +43,7 @@ struct Measurement {
     peak_memory_bytes: u64,
 }
 
-/// Runs each query in a child process, so that peaks of memory do not add up.
+/// Runs each query in a child process, so that each has its own peak memory.
 pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
     if nexmark.in_process {
         return run_here(&nexmark, context).await;
@@ -74,7 +74,8 @@ pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
         }
     }
     if nexmark.format == NexmarkFormat::Table {
-        let rows = table(&measurements).map_err(|error| CliError::failed("show rows", &error))?;
+        let rows =
+            table(&measurements).map_err(|error| CliError::failed("cannot show rows", &error))?;
         write_results(&show_batch(&rows, Format::Table)?)?;
     }
     if failed.is_empty() {
@@ -85,7 +86,7 @@ pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
 
 /// Runs a query in a child process and returns what it measured.
 async fn run_child(query: &str, nexmark: &Nexmark, context: &Context) -> Result<Measurement> {
-    let failed = |error| CliError::io(format!("run {query} in a process"), error);
+    let failed = |error| CliError::io(format!("cannot run {query} in a process"), error);
     let mut command = this_program(context).map_err(failed)?;
     command.args(["nexmark", "--in-process", "--format", "json", "--queries", query]);
     if nexmark.input.is_none() {
@@ -106,7 +107,7 @@ async fn run_child(query: &str, nexmark: &Nexmark, context: &Context) -> Result<
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
     let mut operation = context.interrupt.begin();
     let mut child = command.spawn().map_err(failed)?;
-    // It ends when this closes, also by this process's death.
+    // The child exits when this closes, which also happens if this process dies.
     let stdin = child.stdin.take().expect("its input is piped");
     let ended = child.wait_with_output();
     tokio::pin!(ended);
@@ -119,11 +120,12 @@ async fn run_child(query: &str, nexmark: &Nexmark, context: &Context) -> Result<
         }
     };
     if !output.status.success() {
-        // The child has told why.
+        // The child has printed the error.
         return Err(CliError::Reported);
     }
-    serde_json::from_slice(&output.stdout)
-        .map_err(|error| CliError::failed(format!("read what {query} measured"), &error))
+    serde_json::from_slice(&output.stdout).map_err(|error| {
+        CliError::failed(format!("cannot read the measurements of {query}"), &error)
+    })
 }
 
 /// Runs one query on a cluster in this process and prints what it measured as JSON.
@@ -160,10 +162,10 @@ async fn run_here(nexmark: &Nexmark, context: &Context) -> Result<()> {
     write_results(json_line(&measurement)?.as_bytes())
 }
 
-/// Makes the request of a query: its name, its text and what the text is given.
+/// Returns a query's name and its request.
 fn request(nexmark: &Nexmark, scratch: &Path) -> Result<(String, ExecuteRequest)> {
     let absolute = |path: &Path| {
-        let failed = |error| CliError::io(format!("find {}", path.display()), error);
+        let failed = |error| CliError::io(format!("cannot find {}", path.display()), error);
         std::path::absolute(path).map_err(failed)
     };
     let source = match nexmark.source {
@@ -178,7 +180,7 @@ fn request(nexmark: &Nexmark, scratch: &Path) -> Result<(String, ExecuteRequest)
     let (name, text) = if let Some(write) = &nexmark.write {
         let write = absolute(write)?;
         std::fs::create_dir_all(&write)
-            .map_err(|error| CliError::io(format!("create {}", write.display()), error))?;
+            .map_err(|error| CliError::io(format!("cannot create {}", write.display()), error))?;
         variables.push(("OUTPUT".to_owned(), format!("file://{}", write.display())));
         ("write", queries::WRITE_PARQUET)
     } else {
@@ -203,15 +205,16 @@ fn write_side_table(path: &Path) -> Result<()> {
     let rows = (0..SIDE_ROWS).map(|key| format!("{key},value {key}\n"));
     let text = std::iter::once("key,value\n".to_owned()).chain(rows).collect::<String>();
     std::fs::write(path, text)
-        .map_err(|error| CliError::io(format!("write {}", path.display()), error))
+        .map_err(|error| CliError::io(format!("cannot write {}", path.display()), error))
 }
 
 fn json_line(measurement: &Measurement) -> Result<String> {
     let line = serde_json::to_string(measurement);
-    line.map(|line| line + "\n").map_err(|error| CliError::failed("write a measurement", &error))
+    line.map(|line| line + "\n")
+        .map_err(|error| CliError::failed("cannot write a measurement", &error))
 }
 
-/// Returns measurements for people, under short names that fit a terminal.
+/// Returns the measurements with short column names that fit a terminal.
 fn table(measurements: &[Measurement]) -> Result<RecordBatch, ArrowError> {
     let number = |of: fn(&Measurement) -> u64| -> ArrayRef {
         Arc::new(measurements.iter().map(|it| Some(of(it))).collect::<UInt64Array>())
@@ -232,7 +235,7 @@ fn table(measurements: &[Measurement]) -> Result<RecordBatch, ArrowError> {
     ])
 }
 
-/// A directory that goes when it is dropped.
+/// A temporary directory that is deleted on drop.
 struct Scratch {
     path: PathBuf,
 }
@@ -242,14 +245,14 @@ impl Scratch {
         let name = format!("rainstorm-nexmark-{}", rainstorm_base::ids::unique_id().simple());
         let path = std::env::temp_dir().join(name);
         std::fs::create_dir_all(&path)
-            .map_err(|error| CliError::io(format!("create {}", path.display()), error))?;
+            .map_err(|error| CliError::io(format!("cannot create {}", path.display()), error))?;
         Ok(Self { path })
     }
 }
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // What stays behind is in the temporary directory.
+        // On failure, the leftovers are in the system's temporary directory.
         let _ = std::fs::remove_dir_all(&self.path);
     }
 }

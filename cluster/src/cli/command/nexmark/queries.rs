@@ -1,4 +1,4 @@
-//! The SQL of the queries that work.
+//! The SQL of the benchmark's queries.
 
 use crate::cli::error::{CliError, Result};
 
@@ -18,9 +18,9 @@ macro_rules! example {
     };
 }
 
-/// Defines the events as generated.
+/// Defines the event tables over the generator.
 pub(super) const SOURCE: &str = example!("source");
-/// Defines the events as files.
+/// Defines the event tables over Parquet files.
 pub(super) const SOURCE_PARQUET: &str = example!("source_parquet");
 /// Writes the events into files.
 pub(super) const WRITE_PARQUET: &str = example!("write_parquet");
@@ -36,10 +36,10 @@ queries!(
     "q15" "q16" "q17" "q18" "q19" "q20" "q21" "q22" "q23"
 );
 
-/// Returns queries by name; `all` is every one that works.
+/// Returns queries by name; `all` selects every query.
 ///
 /// # Errors
-/// Where a name is not one of them.
+/// If a name is unknown.
 pub(super) fn selected(names: &[String]) -> Result<Vec<&'static Query>> {
     let mut selected = Vec::new();
     for name in names {
@@ -50,7 +50,7 @@ pub(super) fn selected(names: &[String]) -> Result<Vec<&'static Query>> {
         let query = QUERIES.iter().find(|query| query.name.eq_ignore_ascii_case(name));
         selected.push(query.ok_or_else(|| {
             let known = QUERIES.iter().map(|query| query.name).collect::<Vec<_>>().join(", ");
-            CliError::new(format!("query '{name}' is none of {known}"))
+            CliError::new(format!("unknown query '{name}': expected one of {known}"))
         })?);
     }
     Ok(selected)
