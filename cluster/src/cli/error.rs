@@ -9,7 +9,7 @@ use rainstorm_net::dial::key_trouble;
 use rainstorm_sdfs::FsError;
 use tonic::Status;
 
-use super::execute::complain;
+use super::stderr::complain;
 
 pub(crate) type Result<T, E = CliError> = std::result::Result<T, E>;
 

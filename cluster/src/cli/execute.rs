@@ -1,14 +1,13 @@
 //! Executes statements on the leader and displays the events that it streams back.
 
 use std::fmt::Write as _;
-use std::io::{self, Write};
+use std::io;
 use std::time::Duration;
 
 use arrow::array::{AsArray, Int8Array, RecordBatch};
 use arrow::datatypes::{Int8Type, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use rainstorm_engine::connector::print;
-use rainstorm_engine::escape;
 use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::client_client::ClientClient;
 use rainstorm_proto::client::execute_event::Event;
@@ -18,12 +17,13 @@ use rainstorm_proto::client::{
 };
 use tonic::{Status, Streaming};
 
+use super::connect::Reached;
 use super::error::{CliError, why_lost};
 use super::interrupt::Interrupt;
 use super::output::{Format, Out, Records, RowWriter};
 use super::progress::ProgressLine;
-use super::reach::Reached;
 use super::sql_errors;
+use super::stderr::complain;
 
 /// How the execution of statements ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -482,11 +482,6 @@ fn explain(failed: &Failed, name: &str, text: &str) -> String {
         }
     }
     drawn
-}
-
-/// Writes to standard error, with control characters escaped. A closed standard error is ignored.
-pub(crate) fn complain(text: &str) {
-    let _ = io::stderr().lock().write_all(escape::text(text).as_bytes());
 }
 
 #[cfg(test)]

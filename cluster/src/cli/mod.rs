@@ -1,61 +1,53 @@
-//! The command line: what people type and see.
+//! The `rainstorm` command line. [`main`] runs the whole program.
 //!
-//! - [`main`]: the whole program
-//! - `args`, `settings`: its arguments and help, and what gives them values for good
-//! - `command`: what each command does
-//! - `repl`: the prompt
-//! - `session`: statements and commands one after the other
-//! - `reach`: finds or starts the cluster that a command talks to
-//! - `terminal`, `type_ahead`: keys that are pressed while statements run
-//! - `execute`: runs statements there and shows what comes back
-//! - `output`, `progress`, `sql_errors`, `log_fields`: how that looks
+//! Each module depends only on modules further down this table.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `command` | the implementation of each command |
+//! | `repl` | the interactive prompt: line editing, history and completion |
+//! | `session` | runs statements and backslash commands in order, across changes of leader |
+//! | `execute` | sends one request and displays its events |
+//! | `connect`, `request` | finds or starts the cluster; builds requests from flags |
+//! | `args` | commands, flags and their help |
+//! | `config` | default flag values from the environment and `rainstorm.toml` |
+//! | `output`, `progress`, `sql_errors` | formats results, progress lines and SQL errors |
+//! | `context`, `input_buffer` | state shared by commands; keys typed while a statement runs |
+//! | `interrupt` | Ctrl-C and SIGTERM |
+//! | `error` | the error type and exit statuses |
+//! | `logging`, `stderr`, `terminal` | log lines, messages and terminal modes |
 
 mod args;
 mod command;
+mod config;
+mod connect;
+mod context;
 mod error;
 mod execute;
+mod input_buffer;
 mod interrupt;
-mod log_fields;
+mod logging;
 mod output;
 mod progress;
-mod reach;
 mod repl;
+mod request;
 mod session;
-mod settings;
 mod sql_errors;
+mod stderr;
 mod terminal;
-mod type_ahead;
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
-use rainstorm_base::log_target::EVENTS;
-use rainstorm_base::time::SystemClock;
-use rainstorm_logs::{Capture, Queue, log_panics};
 use rainstorm_net::key::ClusterKey;
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::util::SubscriberInitExt as _;
-use tracing_subscriber::{EnvFilter, Layer as _};
 
 use self::args::{Arguments, Command};
+use self::context::Context;
 use self::error::{CliError, Result};
 use self::interrupt::Interrupt;
 
-pub use output::Format;
-
-/// State shared by all commands.
-#[derive(Debug, Clone)]
-pub(crate) struct Context {
-    pub(crate) interrupt: Interrupt,
-    /// Arguments that precede those of a child process; see [`main_in`](super::main_in).
-    pub(crate) child_prefix: Vec<OsString>,
-    pub(crate) runtime: tokio::runtime::Handle,
-    /// The cluster key, if one was given.
-    pub(crate) key: Option<ClusterKey>,
-}
+pub use self::output::Format;
 
 /// Runs the program. The first argument is the program's name.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -77,7 +69,7 @@ pub fn main_in(
             return ExitCode::from(error.exit_code() as u8);
         }
     };
-    log();
+    logging::init();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return CliError::io("cannot start the runtime", error).report(),
@@ -130,24 +122,5 @@ fn run(arguments: Arguments, context: &Context) -> Result<()> {
         Command::Worker(worker) => runtime.block_on(command::worker(worker, context)),
         Command::Local(local) => runtime.block_on(command::local(local, context)),
         Command::Nexmark(nexmark) => runtime.block_on(command::nexmark(nexmark, context)),
-    }
-}
-
-/// Shows warnings and errors of the program on standard error; `RAINSTORM_LOG=info` shows more. The log of a node
-/// that runs here gets more, whatever is shown.
-fn log() {
-    let shown = EnvFilter::try_from_env("RAINSTORM_LOG");
-    let shown = shown.unwrap_or_else(|_| format!("warn,{EVENTS}=off").into());
-    let to_stderr = tracing_subscriber::fmt::layer()
-        .fmt_fields(log_fields::EscapedFields)
-        .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(std::io::stderr)
-        .with_filter(shown);
-    let logged =
-        Targets::new().with_default(LevelFilter::INFO).with_target("rainstorm", LevelFilter::DEBUG);
-    let to_log = Capture::new(Queue::of_process(), SystemClock::now_us).with_filter(logged);
-    // A program that embeds this one may have set its own.
-    if tracing_subscriber::registry().with(to_stderr).with(to_log).try_init().is_ok() {
-        log_panics(Queue::of_process(), SystemClock::now_us);
     }
 }

@@ -4,9 +4,7 @@ use clap::Args;
 use rainstorm_engine::memory::ProcessBudget;
 
 use super::size;
-
-/// The environment variable that stands for the flag.
-pub(crate) const MEMORY_LIMIT_VARIABLE: &str = "RAINSTORM_MEMORY_LIMIT";
+use crate::cli::config::MEMORY_LIMIT_VARIABLE;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct MemoryLimit {

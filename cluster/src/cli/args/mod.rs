@@ -17,14 +17,14 @@ use rainstorm_proto::client::Restore;
 
 pub(crate) use self::files::{Fs, FsCommand, FsTarget};
 pub(crate) use self::logs::{Import, LogFormat, Logs, LogsCommand};
-pub(crate) use self::memory::{MEMORY_LIMIT_VARIABLE, MemoryLimit};
+pub(crate) use self::memory::MemoryLimit;
 pub(crate) use self::nexmark::{Nexmark, NexmarkFormat, NexmarkSource};
 pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
     Ring, Worker,
 };
+use super::config::Settings;
 use super::output::Format;
-use super::settings::Settings;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -14,12 +14,12 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinHandle;
 
 use super::serve::{check_listen, lead, num_cores};
-use crate::cli::Context;
 use crate::cli::args::Local;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
+use crate::cli::stderr::complain;
 
 /// How long a process may take to exit before it is killed. Its tasks are already cancelled, and
 /// all acknowledged writes are on disk.

@@ -24,12 +24,12 @@ use tonic::{Code, Status};
 use uuid::Uuid;
 
 use super::bootstrap::{recover, restore};
-use crate::cli::Context;
 use crate::cli::args::{Masters, MastersCommand};
+use crate::cli::connect::reach_leader;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
-use crate::cli::reach::reach_leader;
+use crate::cli::stderr::complain;
 
 /// How long a configuration change may wait for an earlier change, or for a learner to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_mins(1);

@@ -14,11 +14,11 @@ use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use rainstorm_sql::show::members::table_of_members;
 
-use crate::cli::Context;
 use crate::cli::args::{Drain, Maintenance, Members};
+use crate::cli::connect::{add_admin_states, reach_any, reach_running};
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Format, show_batch, write_pages, write_results, write_screen};
-use crate::cli::reach::{add_admin_states, reach_any, reach_running};
 
 /// How often `--watch` polls the member list.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);

@@ -2,7 +2,6 @@
 
 mod bootstrap;
 pub(crate) mod files;
-mod fsck;
 mod generate;
 mod jobs;
 mod local;
@@ -12,10 +11,8 @@ mod members;
 mod nexmark;
 mod ring;
 mod run;
-mod script;
 mod serve;
 mod sql;
-mod watch;
 
 pub(super) use bootstrap::init;
 pub(super) use files::files;
@@ -27,6 +24,6 @@ pub(super) use masters::masters;
 pub(super) use members::{drain, maintenance, members};
 pub(super) use nexmark::nexmark;
 pub(super) use ring::{decommission, ring};
-pub(super) use run::{go_on, run, submit};
+pub(super) use run::{run, submit};
 pub(super) use serve::{key, master, worker};
-pub(super) use sql::{session_request, sql};
+pub(super) use sql::sql;

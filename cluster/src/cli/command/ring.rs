@@ -23,13 +23,13 @@ use rainstorm_sdfs::ring::placement::Placement;
 use rainstorm_sdfs::{ChunkId, epoch_from_wire};
 use uuid::Uuid;
 
-use crate::cli::Context;
 use crate::cli::args::{Decommission, FsTarget, Ring, Target};
+use crate::cli::connect::reach_leader;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages};
 use crate::cli::progress::Meter;
-use crate::cli::reach::reach_leader;
+use crate::cli::stderr::complain;
 
 /// How long a node may take to report its storage statistics.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,21 +1,17 @@
 //! `rainstorm run` and `rainstorm submit`.
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rainstorm_proto::client::ExecuteRequest;
 
-use crate::cli::Context;
 use crate::cli::args::{JobOptions, Run, ScriptOptions, Submit};
+use crate::cli::connect::{reach_or_start, reach_running};
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::{Screen, execute};
 use crate::cli::output::write_results;
-use crate::cli::reach::{reach_or_start, reach_running};
+use crate::cli::request::{go_on, script_request};
 
-/// The setting behind `--parallelism`.
-const PARALLELISM: &str = "parallelism.default";
-/// The setting behind `--statement-timeout`.
-const STATEMENT_TIMEOUT: &str = "statement-timeout";
 /// The setting that names a job if `--name` is absent.
 const JOB_NAME: &str = "pipeline.name";
 
@@ -58,31 +54,6 @@ fn request(file: &Path, job: &JobOptions, options: &ScriptOptions) -> Result<Exe
     })
 }
 
-/// Returns the command line that resumes an interrupted command: the same, with `--restore`.
-pub(in crate::cli) fn go_on(words: impl Iterator<Item = String>) -> String {
-    let mut command = Vec::new();
-    let mut words = words.peekable();
-    while let Some(word) = words.next() {
-        if word == "--restore" {
-            // Its value is optional.
-            words.next_if(|value| value.parse::<u64>().is_ok());
-        } else if word != "--fresh" && !word.starts_with("--restore=") {
-            command.push(quoted(&word));
-        }
-    }
-    command.push("--restore".to_owned());
-    command.join(" ")
-}
-
-/// Quotes a word for the shell.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
 /// Names the job after its script, unless it already has a name. An interrupted script then finds
 /// its checkpoints, and does not silently start from the beginning.
 fn name_after(file: &Path, request: &mut ExecuteRequest) {
@@ -94,51 +65,9 @@ fn name_after(file: &Path, request: &mut ExecuteRequest) {
     }
 }
 
-/// Builds a request template with a script's variables and settings.
-pub(crate) fn script_request(options: &ScriptOptions, directory: &Path) -> ExecuteRequest {
-    let mut settings: HashMap<_, _> = options.settings.iter().cloned().collect();
-    if let Some(parallelism) = options.parallelism {
-        settings.insert(PARALLELISM.to_owned(), parallelism.to_string());
-    }
-    if let Some(timeout) = options.statement_timeout {
-        // The flag may come from the configuration file, so --set takes precedence.
-        let milliseconds = format!("{} ms", timeout.as_millis());
-        settings.entry(STATEMENT_TIMEOUT.to_owned()).or_insert(milliseconds);
-    }
-    ExecuteRequest {
-        base_directory: directory.display().to_string(),
-        variables: options.variables.iter().cloned().collect(),
-        settings,
-        ..ExecuteRequest::default()
-    }
-}
-
-/// Returns the base directory for relative paths in statements that do not come from a file.
-pub(crate) fn current_directory() -> Result<PathBuf> {
-    std::env::current_dir()
-        .map_err(|error| CliError::io("cannot find the current directory", error))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_command_that_goes_on_is_the_same_with_restore() {
-        let check = |words: &[&str], expected: &str| {
-            assert_eq!(go_on(words.iter().map(ToString::to_string)), expected);
-        };
-        check(&["rainstorm", "run", "a.sql"], "rainstorm run a.sql --restore");
-        check(
-            &["rainstorm", "run", "--restore", "7", "my file.sql", "-D", "a=it's"],
-            r"rainstorm run 'my file.sql' -D 'a=it'\''s' --restore",
-        );
-        check(&["r", "run", "--fresh", "a.sql", "--restore=3"], "r run a.sql --restore");
-        check(
-            &["r", "run", "--restore", "a.sql", "--parallelism", "2"],
-            "r run a.sql --parallelism 2 --restore",
-        );
-    }
 
     #[test]
     fn a_job_is_named_after_its_script_unless_something_else_names_it() {

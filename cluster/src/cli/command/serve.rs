@@ -9,13 +9,13 @@ use rainstorm_net::key::ClusterKey;
 use rainstorm_node::{Node, StartError, process as node};
 use tokio::sync::oneshot;
 
-use crate::cli::Context;
 use crate::cli::args::{Master, Worker};
+use crate::cli::connect::check_address;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
-use crate::cli::reach::check_address;
+use crate::cli::stderr::complain;
 
 /// Runs a master until it is stopped.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {

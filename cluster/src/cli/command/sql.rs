@@ -2,12 +2,10 @@
 
 use std::io::{self, BufRead, IsTerminal};
 
-use rainstorm_proto::client::ExecuteRequest;
 use tokio::sync::mpsc;
 
-use super::run::{current_directory, script_request};
-use crate::cli::Context;
 use crate::cli::args::Sql;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::Outcome;
 use crate::cli::repl;
@@ -31,18 +29,6 @@ pub(crate) fn sql(sql: Sql, context: &Context) -> Result<()> {
     };
     session.close();
     result
-}
-
-/// Builds a request template for a new session on the shared catalog.
-pub(crate) fn session_request(sql: &Sql) -> Result<ExecuteRequest> {
-    let session = rainstorm_base::ids::unique_id().simple().to_string();
-    Ok(ExecuteRequest {
-        session,
-        restore: sql.start.restore(),
-        from: sql.start.from.clone().unwrap_or_default(),
-        fresh: sql.start.fresh,
-        ..script_request(&sql.script, &current_directory()?)
-    })
 }
 
 /// Runs `text` and returns whether to continue.

@@ -1,7 +1,7 @@
 //! Formats query results and writes them to standard output, a pager or a file.
 
+mod destination;
 mod fold;
-mod out;
 mod preview;
 mod records;
 mod stdout;
@@ -25,8 +25,8 @@ use rainstorm_proto::client::RowsStarted;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
+pub(crate) use self::destination::Out;
 use self::fold::Fold;
-pub(crate) use self::out::Out;
 use self::preview::Preview;
 use self::stdout::write_failed;
 pub(crate) use self::stdout::{Stdout, write_results, write_screen, write_text};

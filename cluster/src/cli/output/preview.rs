@@ -11,7 +11,7 @@ use rainstorm_proto::client::RowsStarted;
 
 use super::fold::Fold;
 use super::{Mode, Out, RowWriter, Style};
-use crate::cli::execute::complain;
+use crate::cli::stderr::complain;
 
 /// How long new rows wait for the end of the pipe before they are previewed.
 const DELAY: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use rainstorm_engine::escape;
 use rainstorm_planner::settings::Settings;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 
-use super::names::{Known, Names};
+use crate::cli::session::{Known, Names};
 
 const KEYWORDS: &str = "ALTER AND ARRAY AS ASC BETWEEN BIGINT BOOLEAN BY CASE CAST COUNT CREATE \
     CUMULATE DATE DECIMAL DELETE DESC DESCRIBE DESCRIPTOR DISTINCT DOUBLE DROP ELSE END EXECUTE \

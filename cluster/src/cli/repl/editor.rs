@@ -13,9 +13,8 @@ use reedline::{
 };
 
 use super::complete::SqlCompleter;
-use super::names::Names;
-use crate::cli::execute::complain;
-use crate::cli::session::Meta;
+use crate::cli::session::{Meta, Names};
+use crate::cli::stderr::complain;
 
 const HISTORY_LINES: usize = 10_000;
 const MENU: &str = "completion_menu";

@@ -3,7 +3,6 @@
 mod complete;
 mod edit;
 mod editor;
-mod names;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,14 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use reedline::{EditCommand, HistoryItem, Reedline, Signal};
 
 use self::editor::{Prompt, echo, editor};
-pub(super) use self::names::Names;
-use super::Context;
 use super::args::Sql;
+use super::context::Context;
 use super::error::{CliError, Result};
-use super::execute::{Outcome, complain};
-use super::session::{Handled, Meta, Pending, Session};
+use super::execute::Outcome;
+use super::input_buffer::{Next, TypeAhead};
+use super::session::{Handled, Meta, Names, Pending, Session};
+use super::stderr::complain;
 use super::terminal::Quiet;
-use super::type_ahead::{Next, TypeAhead};
 
 /// Reads and runs statements until the user quits.
 ///

@@ -2,6 +2,7 @@
 //! input.
 
 mod meta;
+mod names;
 mod pending;
 mod recovery;
 
@@ -11,17 +12,18 @@ use std::time::Instant;
 use rainstorm_proto::client::ExecuteRequest;
 
 pub(crate) use self::meta::Meta;
+pub(crate) use self::names::{Known, Names};
 pub(crate) use self::pending::Pending;
 use self::recovery::SavedSession;
-use super::Context;
 use super::args::Sql;
-use super::command::{go_on, session_request};
+use super::connect::{Reached, reach_or_start};
+use super::context::Context;
 use super::error::{CliError, Result};
-use super::execute::{Outcome, Screen, complain, execute};
+use super::execute::{Outcome, Screen, execute};
+use super::input_buffer::TypeAhead;
 use super::output::{Out, Records};
-use super::reach::{Reached, reach_or_start};
-use super::repl::Names;
-use super::type_ahead::TypeAhead;
+use super::request::{go_on, session_request};
+use super::stderr::complain;
 
 /// A session on a cluster. Its methods block, so they must not be called on a runtime thread.
 pub(crate) struct Session<'a> {

@@ -13,10 +13,10 @@ use rainstorm_proto::session::{
 use tokio::time::timeout;
 use tonic::Code;
 
-use crate::cli::Context;
+use crate::cli::connect::Reached;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
-use crate::cli::reach::Reached;
+use crate::cli::stderr::complain;
 
 /// How long the leader may take to answer before another one is looked for.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

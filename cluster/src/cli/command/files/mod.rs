@@ -1,6 +1,7 @@
 //! `rainstorm fs`: file operations on SDFS.
 
 mod append;
+mod fsck;
 mod get;
 mod guard;
 mod partial;
@@ -26,19 +27,19 @@ use rainstorm_base::time::SystemClock;
 use rainstorm_engine::escape;
 use rainstorm_sdfs::{Config, RemoteStore, Sdfs, SdfsStore, StoredLog};
 
+use self::fsck::check;
 use self::get::get;
 use self::paths::{Entry, entry, expand, file, parse};
 use self::put::put;
 use self::relocate::relocate;
 use self::remove::remove_all;
 use self::sizes::sizes;
-use super::fsck::check;
 use super::ring::{CACHES, DISKS, figures, locate};
-use crate::cli::Context;
 use crate::cli::args::{Fs, FsCommand, FsTarget};
+use crate::cli::connect::{not_running, owner, route};
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{Stdout, write_text};
-use crate::cli::reach::{not_running, owner, route};
 
 /// Runs an `fs` subcommand.
 pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {

@@ -10,7 +10,7 @@ use rainstorm_sdfs::RemoteStore;
 use super::paths::{Entry, entry, file};
 use super::show_content;
 use crate::cli::error::Result;
-use crate::cli::execute::complain;
+use crate::cli::stderr::complain;
 
 /// The block size for scanning backwards for line breaks.
 const BLOCK_BYTES: u64 = 64 << 10;

@@ -14,11 +14,11 @@ use rainstorm_proto::membership::MemberStatus;
 use tokio::io::AsyncReadExt as _;
 
 use super::list;
-use crate::cli::Context;
 use crate::cli::args::{Import, Target};
+use crate::cli::connect::{owner, reach_or_start};
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
-use crate::cli::reach::{owner, reach_or_start};
 
 /// The size of one read.
 const BLOCK_BYTES: usize = 64 << 10;

@@ -21,13 +21,13 @@ use rainstorm_sdfs::RemoteStore;
 
 use self::follow::Following;
 use self::show::Shown;
-use crate::cli::Context;
 use crate::cli::args::{Logs, LogsCommand, Target};
 use crate::cli::command::files::{self, Files};
+use crate::cli::connect::{owner, reach_any, route};
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::output::{output_closed, write_results};
-use crate::cli::reach::{owner, reach_any, route};
+use crate::cli::stderr::complain;
 
 /// The number of existing lines that `--follow` prints first.
 const LINES_BEFORE: u64 = 10;

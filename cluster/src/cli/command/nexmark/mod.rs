@@ -17,14 +17,15 @@ use serde::{Deserialize, Serialize};
 use self::measure::Usage;
 use self::queries::Query;
 use super::local::this_program;
-use super::run::script_request;
 use super::serve::stdin_ended;
-use crate::cli::Context;
 use crate::cli::args::{Nexmark, NexmarkFormat, NexmarkSource, ScriptOptions, Target};
+use crate::cli::connect::reach_or_start;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::{Outcome, Screen, complain, execute};
+use crate::cli::execute::{Outcome, Screen, execute};
 use crate::cli::output::{Format, show_batch, write_results};
-use crate::cli::reach::reach_or_start;
+use crate::cli::request::script_request;
+use crate::cli::stderr::complain;
 
 /// How long a child may take to clean up before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,11 +10,11 @@ use rainstorm_master::summary::{by_stage, percent, short, total_ns};
 use rainstorm_proto::client::{Job, ListJobsRequest};
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
-use crate::cli::Context;
 use crate::cli::args::Jobs;
+use crate::cli::connect::reach_running;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_screen;
-use crate::cli::reach::reach_running;
 
 /// The refresh interval.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use rainstorm_engine::escape;
 
 use super::stdout::write_stdout;
 use super::terminal_width;
-use crate::cli::execute::complain;
+use crate::cli::stderr::complain;
 use crate::cli::terminal::Lent;
 
 /// The destination of a sequence of results.

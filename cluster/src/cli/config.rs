@@ -20,7 +20,6 @@ use clap::error::ErrorKind;
 use clap::{Arg, Command};
 use toml::{Table, Value};
 
-use super::args::MEMORY_LIMIT_VARIABLE;
 use super::error::{CliError, Result};
 use super::output::{Format, show_batch, write_results};
 
@@ -28,6 +27,8 @@ use super::output::{Format, show_batch, write_results};
 const FILE: &str = "rainstorm.toml";
 /// The environment variable that names another file.
 const FILE_VARIABLE: &str = "RAINSTORM_CONFIG";
+/// The environment variable of `--memory-limit`, which also applies to an embedded cluster.
+pub(crate) const MEMORY_LIMIT_VARIABLE: &str = "RAINSTORM_MEMORY_LIMIT";
 
 /// A flag that can also be set in the environment or the configuration file.
 struct Setting {

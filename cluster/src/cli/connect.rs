@@ -19,8 +19,8 @@ use rainstorm_proto::membership::{ListReply, ListRequest, MemberStatus};
 use rainstorm_proto::session::sessions_client::SessionsClient;
 use tonic::Code;
 
-use super::Context;
 use super::args::{MemoryLimit, Target};
+use super::context::Context;
 use super::error::{CliError, Result, breaks_off};
 
 /// How many times to look for the leader before giving up.

@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 use rainstorm_jobs::record::JobRecords;
 use rainstorm_proto::client::ExecuteRequest;
 
-use super::files::open;
-use crate::cli::Context;
 use crate::cli::args::{FsTarget, Target};
+use crate::cli::command::files::open;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::output::write_results;
+use crate::cli::stderr::complain;
 
 /// Prints the SQL of a submitted script. Its settings and variables go to standard error.
 pub(super) async fn show_script(name: &str, target: &Target, context: &Context) -> Result<()> {

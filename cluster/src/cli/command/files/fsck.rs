@@ -7,9 +7,9 @@ use object_store::path::Path;
 use rainstorm_proto::chunks::HeldChunk;
 use rainstorm_sdfs::RemoteStore;
 
-use super::ring::{Known, whole};
-use crate::cli::Context;
 use crate::cli::args::FsTarget;
+use crate::cli::command::ring::{Known, whole};
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
 use crate::cli::progress::Meter;

@@ -1,5 +1,8 @@
 //! `rainstorm jobs`, `savepoint` and `cancel`.
 
+mod script;
+mod watch;
+
 use std::sync::Arc;
 
 use arrow::array::{
@@ -16,15 +19,15 @@ use rainstorm_proto::client::{
 };
 use rainstorm_proto::monitor::{SplitWatermark, TableWatermark};
 
+use self::script::show_script;
+use self::watch::watch;
 use super::logs::logs;
-use super::script::show_script;
-use super::watch::watch;
-use crate::cli::Context;
 use crate::cli::args::{Cancel, Jobs, JobsCommand, LogFormat, Logs, Savepoint, Target};
+use crate::cli::connect::reach_running;
+use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::complain;
 use crate::cli::output::{Format, show_batch, write_pages, write_results};
-use crate::cli::reach::reach_running;
+use crate::cli::stderr::complain;
 
 /// Lists jobs, newest first, or shows or removes one job.
 pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {

@@ -20,22 +20,22 @@ pub(crate) struct Names(Arc<Mutex<Known>>);
 
 /// The names that the leader last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Known {
+pub(crate) struct Known {
     /// Tables and views, each with its columns.
-    pub(super) tables: BTreeMap<String, Vec<String>>,
-    pub(super) functions: Vec<String>,
-    pub(super) settings: Vec<String>,
+    pub(crate) tables: BTreeMap<String, Vec<String>>,
+    pub(crate) functions: Vec<String>,
+    pub(crate) settings: Vec<String>,
     /// Whether a statement may have changed the names since they were fetched.
     stale: bool,
 }
 
 impl Names {
-    pub(super) fn known(&self) -> MutexGuard<'_, Known> {
+    pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Marks the cache stale if `statement` may define or drop names.
-    pub(super) fn may_change(&self, statement: &str) {
+    pub(crate) fn may_change(&self, statement: &str) {
         let defines = ["create", "drop", "alter", "\\i"];
         let text = statement.to_lowercase();
         self.known().stale |= defines.iter().any(|word| text.contains(word));
@@ -70,7 +70,7 @@ impl Names {
 
     /// Makes names for tests.
     #[cfg(test)]
-    pub(super) fn of(tables: &[(&str, &[&str])], functions: &[&str], settings: &[&str]) -> Self {
+    pub(crate) fn of(tables: &[(&str, &[&str])], functions: &[&str], settings: &[&str]) -> Self {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
         let tables = tables.iter().map(|(name, columns)| ((*name).to_owned(), owned(columns)));
         let (functions, settings) = (owned(functions), owned(settings));

@@ -1,0 +1,18 @@
+//! State shared by all commands.
+
+use std::ffi::OsString;
+
+use rainstorm_net::key::ClusterKey;
+
+use super::interrupt::Interrupt;
+
+/// The process-wide resources that a command runs with.
+#[derive(Debug, Clone)]
+pub(crate) struct Context {
+    pub(crate) interrupt: Interrupt,
+    /// Arguments that precede those of a child process; see [`main_in`](super::main_in).
+    pub(crate) child_prefix: Vec<OsString>,
+    pub(crate) runtime: tokio::runtime::Handle,
+    /// The cluster key, if one was given.
+    pub(crate) key: Option<ClusterKey>,
+}

@@ -1,0 +1,34 @@
+//! Sets up `tracing`: one layer for standard error, and one for the node's stored log.
+
+mod fields;
+
+use std::io::IsTerminal as _;
+
+use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::time::SystemClock;
+use rainstorm_logs::{Capture, Queue, log_panics};
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Layer as _};
+
+/// Installs the global subscriber.
+///
+/// Standard error gets warnings and errors, or what `RAINSTORM_LOG` selects. The stored log of a
+/// node in this process always gets Rainstorm's lines down to DEBUG, and others down to INFO.
+pub(super) fn init() {
+    let shown = EnvFilter::try_from_env("RAINSTORM_LOG");
+    let shown = shown.unwrap_or_else(|_| format!("warn,{EVENTS}=off").into());
+    let to_stderr = tracing_subscriber::fmt::layer()
+        .fmt_fields(fields::EscapedFields)
+        .with_ansi(std::io::stderr().is_terminal())
+        .with_writer(std::io::stderr)
+        .with_filter(shown);
+    let logged =
+        Targets::new().with_default(LevelFilter::INFO).with_target("rainstorm", LevelFilter::DEBUG);
+    let to_log = Capture::new(Queue::of_process(), SystemClock::now_us).with_filter(logged);
+    // A program that embeds this one may have installed its own subscriber.
+    if tracing_subscriber::registry().with(to_stderr).with(to_log).try_init().is_ok() {
+        log_panics(Queue::of_process(), SystemClock::now_us);
+    }
+}
