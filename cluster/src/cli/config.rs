@@ -21,7 +21,7 @@ use clap::{Arg, Command};
 use toml::{Table, Value};
 
 use super::error::{CliError, Result};
-use super::output::{Format, show_batch, write_results};
+use super::output::{Format, format_batch, write_results};
 
 /// The default configuration file.
 const FILE: &str = "rainstorm.toml";
@@ -93,13 +93,13 @@ const SETTINGS: &[Setting] = &[
 
 /// The contents of a configuration file.
 #[derive(Debug, Default)]
-pub(crate) struct Settings {
+pub(crate) struct ConfigFile {
     file: String,
     /// Values by section and flag name. The section is `None` for the top level.
     values: BTreeMap<(Option<String>, &'static str), String>,
 }
 
-impl Settings {
+impl ConfigFile {
     /// Removes `--config FILE` from the command line and reads that file. Without the flag, reads
     /// the file in `RAINSTORM_CONFIG`, or else `rainstorm.toml` if it exists.
     ///
@@ -110,11 +110,11 @@ impl Settings {
             take_file(words)?.or_else(|| std::env::var_os(FILE_VARIABLE).map(PathBuf::from));
         let path = named.clone().unwrap_or_else(|| PathBuf::from(FILE));
         match std::fs::read_to_string(&path) {
-            Ok(text) => Self::parse(&path, &text).map_err(refused),
+            Ok(text) => Self::parse(&path, &text).map_err(usage_error),
             Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => {
                 Ok(Self::default())
             }
-            Err(error) => Err(refused(format!("cannot read {}: {error}", path.display()))),
+            Err(error) => Err(usage_error(format!("cannot read {}: {error}", path.display()))),
         }
     }
 
@@ -145,9 +145,9 @@ impl Settings {
         if command == Some("logs") && SETTINGS.iter().any(|setting| setting.name == of_logs) {
             return self.set(None, &of_logs, value);
         }
-        let of_command =
+        let for_command =
             |setting: &&Setting| command.is_none_or(|command| setting.commands.contains(&command));
-        let known = SETTINGS.iter().filter(of_command);
+        let known = SETTINGS.iter().filter(for_command);
         let Some(setting) = known.clone().find(|setting| setting.name == key) else {
             let close = |setting: &&Setting| strsim::osa_distance(setting.name, key) <= 2;
             let like = known.clone().find(close);
@@ -181,20 +181,20 @@ impl Settings {
 
     /// Gives the flags of `command` their environment variables, and the file's values as defaults.
     pub(crate) fn apply(&self, command: Command) -> Command {
-        let of_prompt = command.mut_args(|arg| self.of_arg(arg, "sql"));
+        let of_prompt = command.mut_args(|arg| self.for_arg(arg, "sql"));
         of_prompt.mut_subcommands(|command| {
             let name = command.get_name().to_owned();
-            self.of_command(command, &name)
+            self.for_command(command, &name)
         })
     }
 
     /// Applies the settings to a command and its subcommands, such as `jobs remove`.
-    fn of_command(&self, command: Command, name: &str) -> Command {
-        let command = command.mut_args(|arg| self.of_arg(arg, name));
-        command.mut_subcommands(|inner| self.of_command(inner, name))
+    fn for_command(&self, command: Command, name: &str) -> Command {
+        let command = command.mut_args(|arg| self.for_arg(arg, name));
+        command.mut_subcommands(|inner| self.for_command(inner, name))
     }
 
-    fn of_arg(&self, arg: Arg, command: &str) -> Arg {
+    fn for_arg(&self, arg: Arg, command: &str) -> Arg {
         let Some(setting) = setting_of(&arg, command) else { return arg };
         let arg = arg.env(setting.variable);
         match self.get(command, setting.name) {
@@ -239,7 +239,7 @@ impl Settings {
         rows.sort_by(|one, other| one[0].cmp(&other[0]));
         let table =
             table(&rows).map_err(|error| CliError::failed("cannot show settings", &error))?;
-        write_results(&show_batch(&table, format)?)
+        write_results(&format_batch(&table, format)?)
     }
 }
 
@@ -274,10 +274,10 @@ fn take_file(words: &mut Vec<OsString>) -> std::result::Result<Option<PathBuf>, 
     if place < words.len() {
         return Ok(Some(words.remove(place).into()));
     }
-    Err(refused("--config requires a file name"))
+    Err(usage_error("--config requires a file name"))
 }
 
-fn refused(message: impl std::fmt::Display) -> clap::Error {
+fn usage_error(message: impl std::fmt::Display) -> clap::Error {
     clap::Error::raw(ErrorKind::InvalidValue, format!("{message}\n"))
 }
 
@@ -285,8 +285,8 @@ fn refused(message: impl std::fmt::Display) -> clap::Error {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> std::result::Result<Settings, String> {
-        Settings::parse(Path::new("a.toml"), text)
+    fn parse(text: &str) -> std::result::Result<ConfigFile, String> {
+        ConfigFile::parse(Path::new("a.toml"), text)
     }
 
     #[test]
@@ -306,8 +306,8 @@ mod tests {
             ("[works]\nslots = 3", "a.toml: unknown setting 'works'"),
             ("slots = true", "a.toml: 'slots' must be a string or an integer; found boolean"),
         ] {
-            let refused = parse(text).unwrap_err();
-            assert!(refused.starts_with(message), "{refused}");
+            let usage_error = parse(text).unwrap_err();
+            assert!(usage_error.starts_with(message), "{usage_error}");
         }
     }
 

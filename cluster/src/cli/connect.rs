@@ -21,7 +21,7 @@ use tonic::Code;
 
 use super::args::{MemoryLimit, Target};
 use super::context::Context;
-use super::error::{CliError, Result, breaks_off};
+use super::error::{CliError, Result, is_connection_closed};
 
 /// How many times to look for the leader before giving up.
 const LEADER_TRIES: usize = 20;
@@ -31,7 +31,7 @@ const LEADER_INTERVAL: Duration = Duration::from_millis(250);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection to a cluster's leader.
-pub(crate) struct Reached {
+pub(crate) struct ClusterClient {
     pub(crate) client: ClientClient<Connection>,
     pub(crate) sessions: SessionsClient<Connection>,
     /// The leader's address.
@@ -42,7 +42,7 @@ pub(crate) struct Reached {
     embedded: Option<Cluster>,
 }
 
-impl Reached {
+impl ClusterClient {
     /// Connects to the current leader.
     ///
     /// # Errors
@@ -50,8 +50,8 @@ impl Reached {
     pub(crate) async fn reconnect(&mut self, context: &Context) -> Result<()> {
         // The last leader is asked last: it may accept connections and never answer.
         self.contacts.sort_by_key(|contact| *contact == self.address);
-        let reached = reach(self.contacts.join(","), context).await?;
-        *self = Self { embedded: self.embedded.take(), ..reached };
+        let connection = connect_client(self.contacts.join(","), context).await?;
+        *self = Self { embedded: self.embedded.take(), ..connection };
         Ok(())
     }
 
@@ -69,22 +69,22 @@ impl Reached {
 ///
 /// # Errors
 /// If the master does not respond, or another process holds the data directory.
-pub(crate) async fn reach_or_start(
+pub(crate) async fn connect_or_start(
     target: &Target,
     standard_input: bool,
     context: &Context,
-) -> Result<Reached> {
-    let reach = reach_or_start_at_leisure(target, standard_input, context);
-    context.interrupt.begin().or_interrupted(reach).await
+) -> Result<ClusterClient> {
+    let work = try_connect_or_start(target, standard_input, context);
+    context.interrupt.begin().or_interrupted(work).await
 }
 
-async fn reach_or_start_at_leisure(
+async fn try_connect_or_start(
     target: &Target,
     standard_input: bool,
     context: &Context,
-) -> Result<Reached> {
+) -> Result<ClusterClient> {
     if let Some(master) = &target.master {
-        return reach(master.clone(), context).await;
+        return connect_client(master.clone(), context).await;
     }
     if let Some(Owner { address: Some(address), .. }) = owner(&target.data)? {
         return Err(CliError::new(format!(
@@ -98,26 +98,26 @@ async fn reach_or_start_at_leisure(
     let config =
         embedded::Config { standard_input, key, ..embedded::Config::new(target.data.clone()) };
     let cluster = Cluster::start(config).await.map_err(|error| CliError::from_error(&error))?;
-    let reached = reach(cluster.address(), context).await?;
-    Ok(Reached { embedded: Some(cluster), ..reached })
+    let connection = connect_client(cluster.address(), context).await?;
+    Ok(ClusterClient { embedded: Some(cluster), ..connection })
 }
 
 /// Connects to the leader, given a comma-separated list of any nodes of its cluster. Returns the
 /// connection, the leader's address and the member list.
-async fn lead(
+async fn find_leader(
     addresses: String,
     context: &Context,
 ) -> Result<(Connection, String, Vec<MemberStatus>)> {
     let mut tries = LEADER_TRIES;
     loop {
         tries -= 1;
-        let (address, channel, known) = meet_any(&addresses, context).await?;
-        let master = match master_beside(&known, &address) {
+        let (address, channel, known) = probe_any(&addresses, context).await?;
+        let master = match other_leader(&known, &address) {
             Ok(None) => return Ok((channel, address, known.members)),
             Ok(Some(master)) => master.to_owned(),
             // With several masters, an election may be in progress.
             Err(error) if tries == 0 || masters(&known.members).count() < 2 => {
-                return Err(lack_of_majority(&known.members, context).await.unwrap_or(error));
+                return Err(quorum_error(&known.members, context).await.unwrap_or(error));
             }
             Err(_) => {
                 SystemClock.sleep(LEADER_INTERVAL).await;
@@ -125,7 +125,7 @@ async fn lead(
             }
         };
         // A frozen process accepts connections but never responds.
-        match tokio::time::timeout(LEADER_TIMEOUT, meet(&master, context)).await {
+        match tokio::time::timeout(LEADER_TIMEOUT, probe(&master, context)).await {
             Ok(Ok((channel, _))) => return Ok((channel, master, known.members)),
             Ok(Err(error)) if tries == 0 => return Err(error),
             Err(_) if tries == 0 => {
@@ -137,9 +137,9 @@ async fn lead(
 }
 
 /// Asks a live master why there is no quorum.
-async fn lack_of_majority(members: &[MemberStatus], context: &Context) -> Option<CliError> {
+async fn quorum_error(members: &[MemberStatus], context: &Context) -> Option<CliError> {
     let master = masters(members).find(|master| master.state == "alive")?;
-    let mut client = MastersClient::new(connect(&master.address, context).await.ok()?);
+    let mut client = MastersClient::new(open_channel(&master.address, context).await.ok()?);
     let reply = tokio::time::timeout(LEADER_TIMEOUT, client.describe(DescribeRequest {})).await;
     let trouble = reply.ok()?.ok()?.into_inner().trouble;
     let advice = "start them, or see `rainstorm masters recover` if they are lost";
@@ -153,30 +153,30 @@ fn masters(members: &[MemberStatus]) -> impl Iterator<Item = &MemberStatus> {
 /// Connects to the leader. Also returns the member list.
 ///
 /// # Errors
-/// As [`reach_running`].
-pub(crate) async fn reach_leader(
+/// As [`connect_running`].
+pub(crate) async fn connect_leader(
     target: &Target,
     context: &Context,
 ) -> Result<(Connection, Vec<MemberStatus>)> {
-    let address = running(target.master.as_deref(), &target.data)?;
-    let (channel, _, members) = lead(address, context).await?;
+    let address = contact_address(target.master.as_deref(), &target.data)?;
+    let (channel, _, members) = find_leader(address, context).await?;
     Ok((channel, members))
 }
 
-async fn reach(address: String, context: &Context) -> Result<Reached> {
+async fn connect_client(address: String, context: &Context) -> Result<ClusterClient> {
     let mut contacts: Vec<_> = address.split(',').map(|it| it.trim().to_owned()).collect();
-    let (channel, leader, members) = lead(address, context).await?;
+    let (channel, leader, members) = find_leader(address, context).await?;
     contacts.extend(masters(&members).map(|master| master.address.clone()));
     contacts.sort_unstable();
     contacts.dedup();
     let sessions =
         SessionsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let client = ClientClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    Ok(Reached { client, sessions, address: leader, contacts, embedded: None })
+    Ok(ClusterClient { client, sessions, address: leader, contacts, embedded: None })
 }
 
 /// Returns the leader's address, or `None` if the node that sent `known` is the leader.
-fn master_beside<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a str>> {
+fn other_leader<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a str>> {
     match leader_of(&known.members) {
         Some(leader) if leader.name == known.name => return Ok(None),
         Some(leader) => return Ok(Some(&leader.address)),
@@ -201,16 +201,16 @@ fn master_beside<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a s
 ///
 /// # Errors
 /// If no cluster is running, or it does not respond.
-pub(crate) async fn reach_running(target: &Target, context: &Context) -> Result<Reached> {
-    reach(running(target.master.as_deref(), &target.data)?, context).await
+pub(crate) async fn connect_running(target: &Target, context: &Context) -> Result<ClusterClient> {
+    connect_client(contact_address(target.master.as_deref(), &target.data)?, context).await
 }
 
 /// Returns a route that follows the leader, given a comma-separated list of any nodes.
 ///
 /// # Errors
-/// As [`reach_running`].
+/// As [`connect_running`].
 pub(crate) async fn route(addresses: &str, context: &Context) -> Result<Route> {
-    let (channel, leader, members) = lead(addresses.to_owned(), context).await?;
+    let (channel, leader, members) = find_leader(addresses.to_owned(), context).await?;
     let masters: Vec<_> = masters(&members).map(|master| master.address.clone()).collect();
     let caller = Caller::of_command(context.key.clone());
     if masters.len() < 2 {
@@ -239,17 +239,17 @@ pub(crate) async fn add_admin_states(members: &mut [MemberStatus], context: &Con
 /// not be a master.
 ///
 /// # Errors
-/// As [`reach_running`].
-pub(crate) async fn reach_any(
+/// As [`connect_running`].
+pub(crate) async fn connect_any(
     target: &Target,
     context: &Context,
 ) -> Result<MembershipClient<Connection>> {
-    let address = running(target.master.as_deref(), &target.data)?;
-    let (_, channel, _) = meet_any(&address, context).await?;
+    let address = contact_address(target.master.as_deref(), &target.data)?;
+    let (_, channel, _) = probe_any(&address, context).await?;
     Ok(membership(channel))
 }
 
-fn running(master: Option<&str>, data: &Path) -> Result<String> {
+fn contact_address(master: Option<&str>, data: &Path) -> Result<String> {
     if let Some(master) = master {
         return Ok(master.to_owned());
     }
@@ -281,10 +281,10 @@ pub(crate) fn owner(data: &Path) -> Result<Option<Owner>> {
 /// # Errors
 /// If it is not HOST:PORT.
 pub(crate) fn check_address(address: &str) -> Result<()> {
-    let unlike = || CliError::new(format!("invalid address '{address}': expected HOST:PORT"));
-    let (host, port) = address.rsplit_once(':').ok_or_else(unlike)?;
+    let invalid = || CliError::new(format!("invalid address '{address}': expected HOST:PORT"));
+    let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
     if host.is_empty() {
-        return Err(unlike());
+        return Err(invalid());
     }
     match port.parse::<u16>() {
         Ok(1..) => Ok(()),
@@ -295,11 +295,11 @@ pub(crate) fn check_address(address: &str) -> Result<()> {
     }
 }
 
-async fn connect(address: &str, context: &Context) -> Result<Connection> {
+async fn open_channel(address: &str, context: &Context) -> Result<Connection> {
     check_address(address)?;
     let endpoint = dial::endpoint(address, &Caller::of_command(context.key.clone()))
         .map_err(|_| CliError::new(format!("invalid address '{address}': expected HOST:PORT")))?;
-    endpoint.connect().await.map(limited).map_err(|error| {
+    endpoint.open_channel().await.map(limited).map_err(|error| {
         let message = format!("cannot reach a node at {address}");
         match dial::key_trouble(&error) {
             Some(trouble) => CliError::new(format!("{message}: {trouble}")),
@@ -309,28 +309,28 @@ async fn connect(address: &str, context: &Context) -> Result<Connection> {
 }
 
 /// Connects to the first node in a comma-separated list that responds.
-async fn meet_any(addresses: &str, context: &Context) -> Result<(String, Connection, ListReply)> {
+async fn probe_any(addresses: &str, context: &Context) -> Result<(String, Connection, ListReply)> {
     let mut others = addresses.split(',').map(str::trim).peekable();
     loop {
         let address = others.next().unwrap_or_default();
-        let met = meet(address, context);
+        let probed = probe(address, context);
         if others.peek().is_none() {
-            let (channel, known) = met.await?;
+            let (channel, known) = probed.await?;
             return Ok((address.to_owned(), channel, known));
         }
         // Only the last node's error is reported.
-        if let Ok(Ok((channel, known))) = tokio::time::timeout(LEADER_TIMEOUT, met).await {
+        if let Ok(Ok((channel, known))) = tokio::time::timeout(LEADER_TIMEOUT, probed).await {
             return Ok((address.to_owned(), channel, known));
         }
     }
 }
 
 /// Connects to a node and fetches its member list, which also proves that it is a Rainstorm node.
-async fn meet(address: &str, context: &Context) -> Result<(Connection, ListReply)> {
-    let channel = connect(address, context).await?;
+async fn probe(address: &str, context: &Context) -> Result<(Connection, ListReply)> {
+    let channel = open_channel(address, context).await?;
     match membership(channel.clone()).list(ListRequest {}).await {
         Ok(known) => Ok((channel, known.into_inner())),
-        Err(status) if context.key.is_none() && breaks_off(&status) => {
+        Err(status) if context.key.is_none() && is_connection_closed(&status) => {
             let text = "it closed the connection; if the cluster has a key, pass it with \
                         --cluster-key-file";
             Err(CliError::new(format!("cannot reach a node at {address}: {text}")))
@@ -352,19 +352,19 @@ mod tests {
 
     #[test]
     fn addresses_have_a_host_and_a_port() {
-        let told = |address| match check_address(address) {
+        let message = |address| match check_address(address) {
             Ok(()) => String::new(),
             Err(CliError::Failed { message, .. }) => message,
             Err(other) => panic!("{other:?}"),
         };
         for address in ["localhost:4600", "127.0.0.1:1", "[::1]:65535"] {
-            assert_eq!(told(address), "");
+            assert_eq!(message(address), "");
         }
         assert_eq!(
-            told("localhost:99999"),
+            message("localhost:99999"),
             "invalid port '99999' in 'localhost:99999': expected 1 to 65535"
         );
-        assert!(told("localhost:").contains("invalid port"));
-        assert!(told("localhost").contains("expected HOST:PORT"));
+        assert!(message("localhost:").contains("invalid port"));
+        assert!(message("localhost").contains("expected HOST:PORT"));
     }
 }

@@ -9,7 +9,7 @@ use rainstorm_net::dial::key_trouble;
 use rainstorm_sdfs::FsError;
 use tonic::Status;
 
-use super::stderr::complain;
+use super::stderr::write_stderr;
 
 pub(crate) type Result<T, E = CliError> = std::result::Result<T, E>;
 
@@ -29,16 +29,16 @@ pub(crate) enum CliError {
 }
 
 /// Describes why a call to a master failed, without transport jargon.
-pub(crate) fn why_lost(status: &Status) -> &str {
-    if breaks_off(status) { "the connection was closed" } else { status.message() }
+pub(crate) fn describe_failure(status: &Status) -> &str {
+    if is_connection_closed(status) { "the connection was closed" } else { status.message() }
 }
 
 /// Returns whether the connection was closed before a reply arrived. Tonic reports this only in the
 /// text of the status.
-pub(crate) fn breaks_off(status: &Status) -> bool {
-    let of_protocol =
+pub(crate) fn is_connection_closed(status: &Status) -> bool {
+    let prefixes =
         ["h2 protocol error", "transport error", "error reading a body", "operation was canceled"];
-    of_protocol.iter().any(|words| status.message().starts_with(words))
+    prefixes.iter().any(|words| status.message().starts_with(words))
 }
 
 impl CliError {
@@ -69,7 +69,7 @@ impl CliError {
         }
         match status.code() {
             tonic::Code::Unavailable | tonic::Code::Unknown => {
-                Self::new(format!("lost the master: {}", why_lost(status)))
+                Self::new(format!("lost the master: {}", describe_failure(status)))
             }
             _ => Self::new(status.message()),
         }
@@ -79,9 +79,9 @@ impl CliError {
     pub(crate) fn report(&self) -> ExitCode {
         match self {
             Self::Failed { message, causes } => {
-                complain(&format!("error: {message}\n"));
+                write_stderr(&format!("error: {message}\n"));
                 for cause in causes {
-                    complain(&format!("  caused by: {cause}\n"));
+                    write_stderr(&format!("  caused by: {cause}\n"));
                 }
                 ExitCode::FAILURE
             }
@@ -114,7 +114,7 @@ impl From<object_store::Error> for CliError {
 }
 
 /// Messages of the transport layer that add nothing to their causes.
-const OF_PROTOCOLS: [&str; 2] = ["transport error", "tcp connect error"];
+const TRANSPORT_MESSAGES: [&str; 2] = ["transport error", "tcp connect error"];
 
 /// Returns the messages of an error and its causes, without duplicates.
 fn chain(error: &dyn Error) -> Vec<String> {
@@ -122,8 +122,8 @@ fn chain(error: &dyn Error) -> Vec<String> {
     let mut next = Some(error);
     while let Some(error) = next {
         let text = error.to_string();
-        let says_little = error.source().is_some() && OF_PROTOCOLS.contains(&text.as_str());
-        if !says_little && chain.last().is_none_or(|before| !before.ends_with(&text)) {
+        let is_noise = error.source().is_some() && TRANSPORT_MESSAGES.contains(&text.as_str());
+        if !is_noise && chain.last().is_none_or(|before| !before.ends_with(&text)) {
             chain.push(text);
         }
         next = error.source();

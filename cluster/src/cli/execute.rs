@@ -17,13 +17,13 @@ use rainstorm_proto::client::{
 };
 use tonic::{Status, Streaming};
 
-use super::connect::Reached;
-use super::error::{CliError, why_lost};
+use super::connect::ClusterClient;
+use super::error::{CliError, describe_failure};
 use super::interrupt::Interrupt;
-use super::output::{Format, Out, Records, RowWriter};
+use super::output::{Destination, Expanded, Format, RowWriter};
 use super::progress::ProgressLine;
 use super::sql_errors;
-use super::stderr::complain;
+use super::stderr::write_stderr;
 
 /// How the execution of statements ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,94 +39,95 @@ pub(crate) enum Outcome {
 }
 
 /// Displays the results, progress and messages of one request, and tracks its jobs.
-pub(crate) struct Screen {
+pub(crate) struct ResultView {
     format: Format,
     /// The name of the SQL's source in error messages: a file name, or `<sql>`.
     name: String,
     /// Whether messages such as `CREATE TABLE` are shown.
     verbose: bool,
-    records: Records,
-    out: Out,
+    records: Expanded,
+    out: Destination,
     progress: ProgressLine,
     writer: Option<RowWriter>,
     /// The jobs that were started, in order.
     jobs: Vec<String>,
     /// The latest progress report of each job.
-    news: Vec<Progress>,
+    reports: Vec<Progress>,
     /// The started jobs that can resume from a checkpoint.
     restorable: Vec<Restorable>,
     /// The command line that resumes them.
-    go_on_with: Option<String>,
+    resume_command: Option<String>,
 }
 
 /// A job that can resume from a checkpoint.
 struct Restorable {
     job: String,
     /// Whether its input is bounded.
-    ends: bool,
+    bounded: bool,
     /// The checkpoint of an earlier run, which is retained until this run commits one; 0 if none.
     kept_epoch: u64,
 }
 
-impl Screen {
+impl ResultView {
     pub(crate) fn new(format: Format, name: &str, verbose: bool) -> Self {
         let name = name.to_owned();
         Self {
             format,
             name,
             verbose,
-            records: Records::Auto,
-            out: Out::default(),
+            records: Expanded::Auto,
+            out: Destination::default(),
             progress: ProgressLine::new(),
             writer: None,
             jobs: Vec::new(),
-            news: Vec::new(),
+            reports: Vec::new(),
             restorable: Vec::new(),
-            go_on_with: None,
+            resume_command: None,
         }
     }
 
     /// Sets the destination of results and the expanded display mode.
-    pub(crate) fn with(self, out: Out, records: Records) -> Self {
+    pub(crate) fn with(self, out: Destination, records: Expanded) -> Self {
         Self { records, out, ..self }
     }
 
     /// Returns the destination of results, for the next request.
-    pub(crate) fn into_out(self) -> Out {
+    pub(crate) fn into_destination(self) -> Destination {
         self.out
     }
 
     /// Sets the command line that is suggested for resuming interrupted jobs.
-    pub(crate) fn go_on_with(&mut self, command: String) {
-        self.go_on_with = Some(command);
+    pub(crate) fn set_resume_command(&mut self, command: String) {
+        self.resume_command = Some(command);
     }
 
     /// Records checkpoints that were committed after the last progress report.
     fn note_checkpoints(&mut self, jobs: &[Job]) {
         for Job { id, epoch, .. } in jobs.iter().filter(|job| job.epoch > 0) {
-            let news = self.news.iter_mut().filter(|news| news.job_id == *id);
+            let reports = self.reports.iter_mut().filter(|report| report.job_id == *id);
             let kept = self.restorable.iter_mut().filter(|kept| kept.job == *id);
-            let known =
-                news.map(|news| &mut news.epoch).chain(kept.map(|kept| &mut kept.kept_epoch));
+            let known = reports
+                .map(|report| &mut report.epoch)
+                .chain(kept.map(|kept| &mut kept.kept_epoch));
             known.for_each(|known| *known = *epoch);
         }
     }
 
     /// Returns a hint on how to resume the unfinished jobs that have a checkpoint.
-    fn way_on(&self) -> String {
-        let Some(command) = &self.go_on_with else { return String::new() };
-        let kept = self.restorable.iter().filter_map(|Restorable { job, ends, kept_epoch }| {
-            let news = self.news.iter().find(|news| news.job_id == *job);
-            let own = news.map(|news| news.epoch).filter(|epoch| *epoch > 0);
+    fn resume_hint(&self) -> String {
+        let Some(command) = &self.resume_command else { return String::new() };
+        let kept = self.restorable.iter().filter_map(|Restorable { job, bounded, kept_epoch }| {
+            let reports = self.reports.iter().find(|report| report.job_id == *job);
+            let own = reports.map(|report| report.epoch).filter(|epoch| *epoch > 0);
             let epoch = own.unwrap_or(*kept_epoch);
-            (epoch > 0).then_some((epoch, job, *ends))
+            (epoch > 0).then_some((epoch, job, *bounded))
         });
         let kept: Vec<_> = kept.collect();
         // Bounded jobs run in sequence, so only the last was interrupted. Unbounded jobs run
         // concurrently.
         let last = kept.last().map(|(_, job, _)| *job);
-        let goes_on = |(_, job, ends): &&(u64, &String, bool)| !ends || Some(*job) == last;
-        match kept.iter().filter(goes_on).collect::<Vec<_>>().as_slice() {
+        let resumes = |(_, job, bounded): &&(u64, &String, bool)| !bounded || Some(*job) == last;
+        match kept.iter().filter(resumes).collect::<Vec<_>>().as_slice() {
             [] => String::new(),
             [(epoch, ..)] => format!("resume from checkpoint {epoch} with: {command}\n"),
             several => {
@@ -146,14 +147,14 @@ impl Screen {
     }
 
     /// Returns the latest progress report of each job that has sent one.
-    pub(crate) fn news(&self) -> &[Progress] {
-        &self.news
+    pub(crate) fn reports(&self) -> &[Progress] {
+        &self.reports
     }
 
     /// Returns warnings and notes about the rows that the jobs dropped.
-    fn losses(&self) -> String {
-        let tell = |level: &str, of: fn(&Progress) -> u64, one: &str, many: &str| match self
-            .news
+    fn dropped_row_notes(&self) -> String {
+        let note = |level: &str, of: fn(&Progress) -> u64, one: &str, many: &str| match self
+            .reports
             .iter()
             .map(of)
             .sum::<u64>()
@@ -163,32 +164,32 @@ impl Screen {
             count => format!("{level}: {count} {many}\n"),
         };
         [
-            tell(
+            note(
                 "warning",
                 |it| it.skipped_rows,
                 "malformed row was skipped",
                 "malformed rows were skipped",
             ),
-            tell(
+            note(
                 "warning",
                 |it| it.unmatched_retractions,
                 "retraction matched no row",
                 "retractions matched no row",
             ),
-            tell(
+            note(
                 "warning",
                 |it| it.crowded_keys,
                 "key had several rows; the last row was kept",
                 "keys had several rows; the last row of each was kept",
             ),
-            tell("note", |it| it.late_rows, "late row was dropped", "late rows were dropped"),
-            tell(
+            note("note", |it| it.late_rows, "late row was dropped", "late rows were dropped"),
+            note(
                 "note",
                 |it| it.untimed_rows,
                 "row without event time (NULL) was dropped",
                 "rows without event time (NULL) were dropped",
             ),
-            tell(
+            note(
                 "note",
                 |it| it.expired_retractions,
                 "retraction of an expired row was dropped",
@@ -213,55 +214,55 @@ impl Outcome {
 
 /// Runs `request` and shows its events until it ends or Ctrl-C is pressed.
 pub(crate) async fn execute(
-    reached: &mut Reached,
+    connection: &mut ClusterClient,
     request: ExecuteRequest,
-    screen: &mut Screen,
+    view: &mut ResultView,
     interrupt: &Interrupt,
 ) -> Outcome {
     let text = request.text.clone();
     let mut operation = interrupt.begin();
     let grace = interrupt.delay_exit();
-    let Reached { client, address, .. } = reached;
+    let ClusterClient { client, address, .. } = connection;
     let work = async {
         let mut events = match client.execute(request).await {
             Ok(response) => response.into_inner(),
             Err(status) => return Err(lost(address, &status)),
         };
-        follow(&mut events, address, &text, screen).await
+        follow(&mut events, address, &text, view).await
     };
     // The master cancels what still runs when the stream of events is dropped.
     let outcome = tokio::select! {
         outcome = work => outcome,
         () = operation.interrupted() => Ok(Outcome::Cancelled),
     };
-    screen.progress.clear();
+    view.progress.clear();
     if matches!(outcome, Ok(Outcome::Cancelled)) {
         // Ctrl-C may have ended the program that reads the output. The jobs are cancelled anyway.
-        let _ = screen.finish_partial_rows();
+        let _ = view.finish_partial_rows();
     }
     drop(grace);
-    screen.writer = None;
-    screen.out.abandon();
+    view.writer = None;
+    view.out.abandon();
     match outcome {
         Ok(Outcome::Cancelled) => {
-            complain("cancelling\n");
+            write_stderr("cancelling\n");
             tokio::select! {
-                ended = cancel_jobs(client, &screen.jobs) => screen.note_checkpoints(&ended),
+                ended = cancel_jobs(client, &view.jobs) => view.note_checkpoints(&ended),
                 () = operation.interrupted_again() => {}
             }
-            complain(&(screen.losses() + &screen.way_on()));
+            write_stderr(&(view.dropped_row_notes() + &view.resume_hint()));
             Outcome::Cancelled
         }
         Ok(outcome) => {
-            complain(&screen.losses());
+            write_stderr(&view.dropped_row_notes());
             if outcome == Outcome::Failed {
-                complain(&screen.way_on());
+                write_stderr(&view.resume_hint());
             }
             outcome
         }
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Outcome::OutputClosed,
         Err(error) => {
-            complain(&format!("error: {error}\n{}", screen.way_on()));
+            write_stderr(&format!("error: {error}\n{}", view.resume_hint()));
             Outcome::Failed
         }
     }
@@ -277,26 +278,26 @@ async fn cancel_jobs(client: &mut ClientClient<Connection>, jobs: &[String]) -> 
 }
 
 fn lost(address: &str, status: &Status) -> io::Error {
-    io::Error::other(format!("lost the master at {address}: {}", why_lost(status)))
+    io::Error::other(format!("lost the master at {address}: {}", describe_failure(status)))
 }
 
 async fn follow(
     events: &mut Streaming<ExecuteEvent>,
     address: &str,
     text: &str,
-    screen: &mut Screen,
+    view: &mut ResultView,
 ) -> io::Result<Outcome> {
     loop {
-        let next = match screen.waits() {
+        let next = match view.flush_delay() {
             Some(Duration::ZERO) => {
-                screen.show_gathered()?;
+                view.flush_buffered()?;
                 continue;
             }
             // Buffered rows are printed if no further event arrives in time.
-            Some(patience) => {
-                let next = tokio::time::timeout(patience, events.message()).await;
+            Some(delay) => {
+                let next = tokio::time::timeout(delay, events.message()).await;
                 let Ok(next) = next else {
-                    screen.show_gathered()?;
+                    view.flush_buffered()?;
                     continue;
                 };
                 next
@@ -313,7 +314,7 @@ async fn follow(
             }
             Err(status) => return Err(lost(address, &status)),
         };
-        if let Some(outcome) = screen.show(event, text)? {
+        if let Some(outcome) = view.show(event, text)? {
             return Ok(outcome);
         }
         // If events arrive faster than they are printed, this loop would starve the Ctrl-C handler.
@@ -321,7 +322,7 @@ async fn follow(
     }
 }
 
-impl Screen {
+impl ResultView {
     fn show(&mut self, event: Event, text: &str) -> io::Result<Option<Outcome>> {
         match event {
             Event::JobStarted(started) => {
@@ -330,7 +331,7 @@ impl Screen {
                 if started.restorable {
                     self.restorable.push(Restorable {
                         job: started.job_id.clone(),
-                        ends: started.bounded,
+                        bounded: started.bounded,
                         kept_epoch: started.kept_epoch,
                     });
                 }
@@ -345,7 +346,7 @@ impl Screen {
             Event::RowsStarted(started) => self.start_rows(started)?,
             Event::Rows(rows) => {
                 self.push_rows(&rows.batches)?;
-                if self.out.is_left() {
+                if self.out.pager_was_quit() {
                     self.finish_rows()?;
                     return Ok(Some(Outcome::Finished));
                 }
@@ -353,14 +354,14 @@ impl Screen {
             Event::RowsFinished(_) => self.finish_rows()?,
             Event::Progress(progress) => {
                 self.progress.show(&progress);
-                self.news.retain(|news| news.job_id != progress.job_id);
-                self.news.push(progress);
+                self.reports.retain(|report| report.job_id != progress.job_id);
+                self.reports.push(progress);
             }
             Event::Finished(_) => return Ok(Some(Outcome::Finished)),
             Event::Failed(_) if print::is_unread() => return Ok(Some(Outcome::OutputClosed)),
             Event::Failed(failed) => {
                 self.progress.clear();
-                complain(&explain(&failed, &self.name, text));
+                write_stderr(&explain(&failed, &self.name, text));
                 return Ok(Some(Outcome::Failed));
             }
         }
@@ -381,7 +382,7 @@ impl Screen {
 
     fn note(&mut self, message: &str) {
         self.progress.clear();
-        complain(&format!("{message}\n"));
+        write_stderr(&format!("{message}\n"));
     }
 
     fn start_rows(&mut self, started: RowsStarted) -> io::Result<()> {
@@ -396,7 +397,7 @@ impl Screen {
     fn push_rows(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some(writer) = &mut self.writer else { return Ok(()) };
         let (_, batches) = read_ipc(bytes)?;
-        if writer.shows_at_once() {
+        if writer.is_streaming() {
             self.progress.clear();
         }
         for batch in batches {
@@ -407,14 +408,14 @@ impl Screen {
     }
 
     /// Returns how long buffered rows may wait for more rows, or `None` if none are buffered.
-    fn waits(&self) -> Option<Duration> {
-        self.writer.as_ref().and_then(RowWriter::waits)
+    fn flush_delay(&self) -> Option<Duration> {
+        self.writer.as_ref().and_then(RowWriter::flush_delay)
     }
 
-    fn show_gathered(&mut self) -> io::Result<()> {
+    fn flush_buffered(&mut self) -> io::Result<()> {
         self.progress.clear();
         match &mut self.writer {
-            Some(writer) => self.out.unpaged(|out| writer.show_gathered(out)),
+            Some(writer) => self.out.unpaged(|out| writer.flush_buffered(out)),
             None => Ok(()),
         }
     }
@@ -423,7 +424,7 @@ impl Screen {
         self.progress.clear();
         if let Some(writer) = self.writer.take() {
             if writer.previews_changes() {
-                complain("note: the input has ended; these are the final rows\n");
+                write_stderr("note: the input has ended; these are the final rows\n");
             }
             writer.finish(&mut self.out)?;
             self.out.end()?;
@@ -436,7 +437,7 @@ impl Screen {
         let Some(writer) = self.writer.take_if(|writer| writer.waits_for_pipe()) else {
             return Ok(());
         };
-        complain("note: the input has not ended; these rows are a partial result\n");
+        write_stderr("note: the input has not ended; these rows are a partial result\n");
         writer.finish(&mut self.out).map(drop)
     }
 }
@@ -489,74 +490,76 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_that_has_a_checkpoint_can_go_on() {
-        let mut screen = Screen::new(Format::Table, "a.sql", false);
-        screen.go_on_with("rainstorm run a.sql --restore".to_owned());
+    fn a_job_with_a_checkpoint_can_resume() {
+        let mut view = ResultView::new(Format::Table, "a.sql", false);
+        view.set_resume_command("rainstorm run a.sql --restore".to_owned());
         let started = |job_id: &str, restorable| {
             let job_id = job_id.to_owned();
             Event::JobStarted(JobStarted { job_id, restorable, ..JobStarted::default() })
         };
-        let news = |job_id: &str, epoch| {
+        let reports = |job_id: &str, epoch| {
             let job_id = job_id.to_owned();
             Event::Progress(Progress { job_id, epoch, ..Progress::default() })
         };
-        for event in [started("query", false), news("query", 0), started("a", true), news("a", 0)] {
-            screen.show(event, "").unwrap();
+        for event in
+            [started("query", false), reports("query", 0), started("a", true), reports("a", 0)]
+        {
+            view.show(event, "").unwrap();
         }
-        assert_eq!(screen.way_on(), "");
-        screen.show(news("a", 4), "").unwrap();
-        let told = "resume from checkpoint 4 with: rainstorm run a.sql --restore\n";
-        assert_eq!(screen.way_on(), told);
-        for event in [started("b", true), news("b", 7), news("a", 5)] {
-            screen.show(event, "").unwrap();
+        assert_eq!(view.resume_hint(), "");
+        view.show(reports("a", 4), "").unwrap();
+        let hint = "resume from checkpoint 4 with: rainstorm run a.sql --restore\n";
+        assert_eq!(view.resume_hint(), hint);
+        for event in [started("b", true), reports("b", 7), reports("a", 5)] {
+            view.show(event, "").unwrap();
         }
-        let told = "resume from checkpoints 5 of a, 7 of b with: rainstorm run a.sql --restore\n";
-        assert_eq!(screen.way_on(), told);
+        let hint = "resume from checkpoints 5 of a, 7 of b with: rainstorm run a.sql --restore\n";
+        assert_eq!(view.resume_hint(), hint);
     }
 
     #[test]
-    fn what_is_kept_counts_until_a_job_has_a_checkpoint_of_its_own() {
-        let mut screen = Screen::new(Format::Table, "a.sql", false);
-        screen.go_on_with("again".to_owned());
+    fn an_earlier_checkpoint_counts_until_the_job_commits_one() {
+        let mut view = ResultView::new(Format::Table, "a.sql", false);
+        view.set_resume_command("again".to_owned());
         let job_id = "a".to_owned();
         let started =
             JobStarted { job_id, restorable: true, kept_epoch: 7, ..JobStarted::default() };
-        screen.show(Event::JobStarted(started), "").unwrap();
-        assert_eq!(screen.way_on(), "resume from checkpoint 7 with: again\n");
+        view.show(Event::JobStarted(started), "").unwrap();
+        assert_eq!(view.resume_hint(), "resume from checkpoint 7 with: again\n");
         let job_id = "a".to_owned();
         let progress = Progress { job_id, epoch: 1, ..Progress::default() };
-        screen.show(Event::Progress(progress), "").unwrap();
-        assert_eq!(screen.way_on(), "resume from checkpoint 1 with: again\n");
+        view.show(Event::Progress(progress), "").unwrap();
+        assert_eq!(view.resume_hint(), "resume from checkpoint 1 with: again\n");
     }
 
     #[test]
-    fn of_jobs_that_end_the_last_one_goes_on() {
-        let mut screen = Screen::new(Format::Table, "a.sql", false);
-        screen.go_on_with("again".to_owned());
+    fn only_the_last_bounded_job_resumes() {
+        let mut view = ResultView::new(Format::Table, "a.sql", false);
+        view.set_resume_command("again".to_owned());
         for (job_id, epoch) in [("a", 3), ("b", 2)] {
             let (job_id, restorable, bounded) = (job_id.to_owned(), true, true);
             let started = JobStarted { job_id, restorable, bounded, ..JobStarted::default() };
             let progress =
                 Progress { job_id: started.job_id.clone(), epoch, ..Progress::default() };
-            screen.show(Event::JobStarted(started), "").unwrap();
-            screen.show(Event::Progress(progress), "").unwrap();
+            view.show(Event::JobStarted(started), "").unwrap();
+            view.show(Event::Progress(progress), "").unwrap();
         }
-        assert_eq!(screen.way_on(), "resume from checkpoint 2 with: again\n");
+        assert_eq!(view.resume_hint(), "resume from checkpoint 2 with: again\n");
     }
 
     #[test]
-    fn losses_of_all_jobs_are_added_up() {
-        let mut screen = Screen::new(Format::Table, "a.sql", false);
-        assert_eq!(screen.losses(), "");
+    fn dropped_rows_of_all_jobs_are_added_up() {
+        let mut view = ResultView::new(Format::Table, "a.sql", false);
+        assert_eq!(view.dropped_row_notes(), "");
         for (job_id, late_rows, skipped_rows) in [("a", 1, 0), ("a", 12, 0), ("b", 0, 1)] {
             let job_id = job_id.to_owned();
             let untimed_rows = skipped_rows;
-            let news =
+            let reports =
                 Progress { job_id, late_rows, skipped_rows, untimed_rows, ..Progress::default() };
-            screen.show(Event::Progress(news), "").unwrap();
+            view.show(Event::Progress(reports), "").unwrap();
         }
         assert_eq!(
-            screen.losses(),
+            view.dropped_row_notes(),
             "warning: 1 malformed row was skipped\nnote: 12 late rows were dropped\n\
              note: 1 row without event time (NULL) was dropped\n"
         );

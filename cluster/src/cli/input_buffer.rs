@@ -15,7 +15,7 @@ const END: char = '\u{4}';
 
 /// Input that waits for the running statement to finish.
 #[derive(Debug)]
-pub(crate) struct TypeAhead {
+pub(crate) struct InputBuffer {
     text: String,
     interrupt: Interrupt,
     /// The number of lines that Ctrl-C discarded.
@@ -31,7 +31,7 @@ pub(crate) enum Next {
     End,
 }
 
-impl TypeAhead {
+impl InputBuffer {
     /// Creates an empty buffer that forwards Ctrl-C to `interrupt`.
     pub(crate) fn new(interrupt: Interrupt) -> Self {
         Self { text: String::new(), interrupt, dropped: 0 }
@@ -50,7 +50,7 @@ impl TypeAhead {
 
     /// Reads all pending keys from the terminal.
     pub(crate) fn take_keys(&mut self) {
-        if terminal::is_lent() {
+        if terminal::is_used_by_child() {
             return;
         }
         while let Ok(true) = poll(Duration::ZERO) {
@@ -135,10 +135,10 @@ mod tests {
 
     use super::*;
 
-    fn typed(keys: &str) -> TypeAhead {
-        let interrupt = Interrupt::deaf();
-        interrupt.stay(true);
-        let mut ahead = TypeAhead::new(interrupt);
+    fn typed(keys: &str) -> InputBuffer {
+        let interrupt = Interrupt::without_signals();
+        interrupt.set_interactive(true);
+        let mut ahead = InputBuffer::new(interrupt);
         for key in keys.chars() {
             let (code, modifiers) = match key {
                 '\r' => (KeyCode::Enter, KeyModifiers::NONE),
@@ -155,7 +155,7 @@ mod tests {
         ahead
     }
 
-    fn lines(ahead: &mut TypeAhead) -> Vec<String> {
+    fn lines(ahead: &mut InputBuffer) -> Vec<String> {
         let lines = std::iter::from_fn(|| match ahead.next()? {
             Next::Line(line) => Some(line),
             Next::End => Some("(end)".to_owned()),

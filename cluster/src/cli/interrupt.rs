@@ -14,7 +14,7 @@ use super::error::{CliError, Result};
 use super::terminal;
 
 /// SIGTERMs that arrive within this time count as one.
-const ONE_WISH: Duration = Duration::from_millis(100);
+const SIGTERM_DEBOUNCE: Duration = Duration::from_millis(100);
 /// The longest time for which [`Interrupt::delay_exit`] holds back a second Ctrl-C.
 const EXIT_DELAY: Duration = Duration::from_secs(2);
 
@@ -25,11 +25,11 @@ pub(crate) struct Interrupt {
     /// Interrupts since the current operation began.
     current: Arc<AtomicU32>,
     /// Whether the process survives a second Ctrl-C.
-    stays: Arc<AtomicBool>,
+    is_interactive: Arc<AtomicBool>,
     /// Whether SIGTERM has arrived.
     ended: Arc<AtomicBool>,
     /// The number of interrupts that operations have observed.
-    heard: Arc<AtomicU64>,
+    observed: Arc<AtomicU64>,
     /// Has a receiver for each [`Self::delay_exit`] that is in force.
     exit_delays: watch::Sender<()>,
 }
@@ -46,9 +46,9 @@ impl Interrupt {
         let interrupt = Self {
             presses: watch::Sender::new(0),
             current: Arc::new(AtomicU32::new(0)),
-            stays: Arc::new(AtomicBool::new(false)),
+            is_interactive: Arc::new(AtomicBool::new(false)),
             ended: Arc::new(AtomicBool::new(false)),
-            heard: Arc::default(),
+            observed: Arc::default(),
             exit_delays: watch::Sender::new(()),
         };
         let pressed = interrupt.clone();
@@ -65,7 +65,7 @@ impl Interrupt {
                         pressed.ended.store(true, Ordering::Relaxed);
                         pressed.count(false);
                         // `timeout` signals both the process and its group, which is one request.
-                        SystemClock.sleep(ONE_WISH).await;
+                        SystemClock.sleep(SIGTERM_DEBOUNCE).await;
                         let _ = terminations.recv().now_or_never();
                     }
                 }
@@ -76,15 +76,15 @@ impl Interrupt {
 
     /// Creates an instance that does not listen for signals.
     #[cfg(test)]
-    pub(crate) fn deaf() -> Self {
-        let (current, stays, ended) = (Arc::default(), Arc::default(), Arc::default());
+    pub(crate) fn without_signals() -> Self {
+        let (current, is_interactive, ended) = (Arc::default(), Arc::default(), Arc::default());
         let (presses, exit_delays) = (watch::Sender::new(0), watch::Sender::new(()));
-        Self { presses, current, stays, ended, heard: Arc::default(), exit_delays }
+        Self { presses, current, is_interactive, ended, observed: Arc::default(), exit_delays }
     }
 
     /// Registers a Ctrl-C that the terminal delivered as a key instead of a signal.
     pub(crate) fn press(&self) {
-        self.count(self.stays.load(Ordering::Relaxed));
+        self.count(self.is_interactive.load(Ordering::Relaxed));
     }
 
     fn count(&self, may_stay: bool) {
@@ -103,8 +103,8 @@ impl Interrupt {
     }
 
     /// Sets whether repeated Ctrl-C returns to the prompt instead of exiting.
-    pub(crate) fn stay(&self, has_prompt: bool) {
-        self.stays.store(has_prompt, Ordering::Relaxed);
+    pub(crate) fn set_interactive(&self, has_prompt: bool) {
+        self.is_interactive.store(has_prompt, Ordering::Relaxed);
     }
 
     /// Returns a flag that SIGTERM sets, for a prompt that is blocked on the keyboard.
@@ -116,12 +116,16 @@ impl Interrupt {
     /// receives those that no operation has observed yet.
     pub(crate) fn begin(&self) -> Operation {
         self.current.store(0, Ordering::Relaxed);
-        let before = if self.stays.load(Ordering::Relaxed) {
+        let before = if self.is_interactive.load(Ordering::Relaxed) {
             *self.presses.borrow()
         } else {
-            self.heard.load(Ordering::Relaxed)
+            self.observed.load(Ordering::Relaxed)
         };
-        Operation { before, presses: self.presses.subscribe(), heard: Arc::clone(&self.heard) }
+        Operation {
+            before,
+            presses: self.presses.subscribe(),
+            observed: Arc::clone(&self.observed),
+        }
     }
 }
 
@@ -131,7 +135,7 @@ pub(crate) struct Operation {
     presses: watch::Receiver<u64>,
     /// The interrupt count when the operation began.
     before: u64,
-    heard: Arc<AtomicU64>,
+    observed: Arc<AtomicU64>,
 }
 
 impl Operation {
@@ -149,7 +153,7 @@ impl Operation {
         let enough = self.before + times;
         let pressed = self.presses.wait_for(|presses| *presses >= enough).await;
         match pressed.map(|presses| *presses) {
-            Ok(presses) => drop(self.heard.fetch_max(presses, Ordering::Relaxed)),
+            Ok(presses) => drop(self.observed.fetch_max(presses, Ordering::Relaxed)),
             // The listener ends with the runtime.
             Err(_) => std::future::pending::<()>().await,
         }
@@ -176,7 +180,7 @@ mod tests {
 
     #[test]
     fn without_a_prompt_no_press_is_lost() {
-        let interrupt = Interrupt::deaf();
+        let interrupt = Interrupt::without_signals();
         interrupt.press();
         assert!(interrupt.begin().interrupted().now_or_never().is_some());
         assert!(interrupt.begin().interrupted().now_or_never().is_none(), "it was heard");
@@ -184,8 +188,8 @@ mod tests {
 
     #[test]
     fn an_operation_counts_the_presses_since_it_began() {
-        let interrupt = Interrupt::deaf();
-        interrupt.stay(true);
+        let interrupt = Interrupt::without_signals();
+        interrupt.set_interactive(true);
         interrupt.press();
         let mut operation = interrupt.begin();
         assert!(operation.interrupted().now_or_never().is_none());

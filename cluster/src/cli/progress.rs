@@ -75,7 +75,7 @@ impl ProgressLine {
 }
 
 /// A progress line for a byte transfer. It appears after the first second.
-pub(crate) struct Meter {
+pub(crate) struct TransferProgress {
     what: String,
     total: Option<u64>,
     done: u64,
@@ -85,7 +85,7 @@ pub(crate) struct Meter {
     line: ProgressLine,
 }
 
-impl Meter {
+impl TransferProgress {
     pub(crate) fn new(what: String, total: Option<u64>) -> Self {
         let (started, due) = (Instant::now(), Duration::from_secs(1));
         Self { what, total, done: 0, started, due, line: ProgressLine::new() }
@@ -112,7 +112,7 @@ impl Meter {
     }
 }
 
-impl Drop for Meter {
+impl Drop for TransferProgress {
     fn drop(&mut self) {
         self.line.clear();
     }
@@ -125,7 +125,7 @@ struct Rate {
 }
 
 /// The length of the sliding window, in seconds.
-const LATELY: f64 = 2.0;
+const RATE_WINDOW_SECONDS: f64 = 2.0;
 
 impl Default for Rate {
     fn default() -> Self {
@@ -137,7 +137,7 @@ impl Rate {
     /// Adds a sample. Returns rows per second once the samples span enough time.
     fn add(&mut self, seconds: f64, rows: u64) -> Option<u64> {
         self.samples.push_back((seconds, rows));
-        while self.samples.get(1).is_some_and(|(then, _)| *then <= seconds - LATELY) {
+        while self.samples.get(1).is_some_and(|(then, _)| *then <= seconds - RATE_WINDOW_SECONDS) {
             self.samples.pop_front();
         }
         let (then, before) = *self.samples.front()?;
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn bytes_are_shown_after_a_second_and_not_too_often() {
-        let mut meter = Meter::new("/file".to_owned(), Some(2_000_000_000));
+        let mut meter = TransferProgress::new("/file".to_owned(), Some(2_000_000_000));
         meter.done = 300_000_000;
         let lines = [900, 1500, 1600].map(|ms| meter.text(Duration::from_millis(ms)));
         assert_eq!(lines, [None, Some("300.0MB of 2.0GB, 200.0MB/s: /file".to_owned()), None]);

@@ -51,7 +51,7 @@ fn current_directory() -> Result<PathBuf> {
 }
 
 /// Returns the command line that resumes an interrupted command: the same, with `--restore`.
-pub(crate) fn go_on(words: impl Iterator<Item = String>) -> String {
+pub(crate) fn resume_command(words: impl Iterator<Item = String>) -> String {
     let mut command = Vec::new();
     let mut words = words.peekable();
     while let Some(word) = words.next() {
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn the_resume_command_is_the_same_with_restore() {
         let check = |words: &[&str], expected: &str| {
-            assert_eq!(go_on(words.iter().map(ToString::to_string)), expected);
+            assert_eq!(resume_command(words.iter().map(ToString::to_string)), expected);
         };
         check(&["rainstorm", "run", "a.sql"], "rainstorm run a.sql --restore");
         check(

@@ -14,8 +14,8 @@ pub(crate) fn draw(error: &SqlError, name: &str, text: &str, width: Option<usize
     if let Some(line) = line {
         let number = error.line.to_string();
         // Leave room for the line number and two ellipses.
-        let width = width.map(|width| width.saturating_sub(number.len() + 5).max(WIDTH_LEAST));
-        draw_place(&mut drawn, error, name, line, width.unwrap_or(WIDTH).min(WIDTH));
+        let width = width.map(|width| width.saturating_sub(number.len() + 5).max(MIN_WIDTH));
+        draw_source_line(&mut drawn, error, name, line, width.unwrap_or(MAX_WIDTH).min(MAX_WIDTH));
     }
     if !error.help.is_empty() {
         // Writing into a string does not fail.
@@ -25,9 +25,9 @@ pub(crate) fn draw(error: &SqlError, name: &str, text: &str, width: Option<usize
 }
 
 /// The maximum number of characters shown of a source line.
-const WIDTH: usize = 200;
+const MAX_WIDTH: usize = 200;
 /// The minimum, however narrow the terminal is.
-const WIDTH_LEAST: usize = 20;
+const MIN_WIDTH: usize = 20;
 
 /// Truncates a long line around `column`. Returns the excerpt and the column within it.
 fn cut(line: &str, column: usize, width: usize) -> (String, usize) {
@@ -42,7 +42,7 @@ fn cut(line: &str, column: usize, width: usize) -> (String, usize) {
     (format!("{before}{shown}{after}"), marked)
 }
 
-fn draw_place(drawn: &mut String, error: &SqlError, name: &str, line: &str, width: usize) {
+fn draw_source_line(drawn: &mut String, error: &SqlError, name: &str, line: &str, width: usize) {
     let (line, column) = cut(line, error.column as usize, width);
     let number = error.line.to_string();
     let margin = " ".repeat(number.len());
@@ -92,7 +92,7 @@ mod tests {
     fn a_long_line_is_cut_around_the_place() {
         let text = format!("SELECT {}nope, {}1", "a, ".repeat(200), "b, ".repeat(200));
         let error = SqlError { line: 1, column: 608, length: 4, ..Default::default() };
-        for (terminal, width) in [(None, "1 | ".len() + WIDTH + 2), (Some(80), 80)] {
+        for (terminal, width) in [(None, "1 | ".len() + MAX_WIDTH + 2), (Some(80), 80)] {
             let drawn = draw(&error, "x.sql", &text, terminal);
             let lines: Vec<&str> = drawn.lines().collect();
             assert_eq!(lines[3].chars().count(), width, "{drawn}");

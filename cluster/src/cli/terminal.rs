@@ -13,71 +13,71 @@ use rustix::termios::{
 };
 
 /// The modes to restore on exit.
-static BEFORE: Mutex<Option<Termios>> = Mutex::new(None);
+static ORIGINAL_MODES: Mutex<Option<Termios>> = Mutex::new(None);
 /// Whether a child process is using the terminal.
-static LENT: AtomicBool = AtomicBool::new(false);
+static USED_BY_CHILD: AtomicBool = AtomicBool::new(false);
 
 /// A guard that turns off echo, line buffering and signal keys until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Quiet;
+pub(crate) struct RawModeGuard;
 
-impl Quiet {
+impl RawModeGuard {
     /// Switches the modes. Does nothing if standard input is not a terminal.
     pub(crate) fn begin() -> Self {
         if let Ok(modes) = tcgetattr(stdin()) {
-            set(&quiet(modes.clone()));
-            *BEFORE.lock().unwrap_or_else(PoisonError::into_inner) = Some(modes);
+            set(&raw(modes.clone()));
+            *ORIGINAL_MODES.lock().unwrap_or_else(PoisonError::into_inner) = Some(modes);
         }
         Self
     }
 }
 
-impl Drop for Quiet {
+impl Drop for RawModeGuard {
     fn drop(&mut self) {
         restore();
-        *BEFORE.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *ORIGINAL_MODES.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 }
 
 /// A guard that restores the original modes for a child process, such as a pager or an editor,
 /// until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Lent;
+pub(crate) struct ChildTerminalGuard;
 
-impl Lent {
+impl ChildTerminalGuard {
     pub(crate) fn begin() -> Self {
-        LENT.store(true, Ordering::Relaxed);
+        USED_BY_CHILD.store(true, Ordering::Relaxed);
         restore();
         Self
     }
 }
 
-impl Drop for Lent {
+impl Drop for ChildTerminalGuard {
     fn drop(&mut self) {
-        if let Some(modes) = before() {
-            set(&quiet(modes));
+        if let Some(modes) = original_modes() {
+            set(&raw(modes));
         }
-        LENT.store(false, Ordering::Relaxed);
+        USED_BY_CHILD.store(false, Ordering::Relaxed);
     }
 }
 
 /// Returns whether a child process is using the terminal, in which case keys must not be read.
-pub(crate) fn is_lent() -> bool {
-    LENT.load(Ordering::Relaxed)
+pub(crate) fn is_used_by_child() -> bool {
+    USED_BY_CHILD.load(Ordering::Relaxed)
 }
 
 /// Restores the original modes. Idempotent.
 pub(crate) fn restore() {
-    if let Some(modes) = before() {
+    if let Some(modes) = original_modes() {
         set(&modes);
     }
 }
 
-fn before() -> Option<Termios> {
-    BEFORE.lock().unwrap_or_else(PoisonError::into_inner).clone()
+fn original_modes() -> Option<Termios> {
+    ORIGINAL_MODES.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-fn quiet(mut modes: Termios) -> Termios {
+fn raw(mut modes: Termios) -> Termios {
     modes.local_modes -=
         LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG | LocalModes::IEXTEN;
     // Enter must stay a carriage return, which the line editor expects when it reads it later.

@@ -23,7 +23,7 @@ pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
     Ring, Worker,
 };
-use super::config::Settings;
+use super::config::ConfigFile;
 use super::output::Format;
 
 const EXAMPLES: &str = "\
@@ -54,14 +54,14 @@ pub(crate) struct Arguments {
     pub(crate) sql: Sql,
     /// Default flag values from the configuration file.
     #[clap(skip)]
-    pub(crate) settings: Settings,
+    pub(crate) settings: ConfigFile,
 }
 
 impl Arguments {
     /// Returns all commands and flags with their environment variables and built-in defaults,
     /// whatever the configuration file says.
     pub(crate) fn definition() -> clap::Command {
-        Settings::default().apply(Self::command())
+        ConfigFile::default().apply(Self::command())
     }
 
     /// Parses a command line, whose first word is the program's name.
@@ -70,7 +70,7 @@ impl Arguments {
     /// Returns a usage error, or the help or version text to print.
     pub(crate) fn read(words: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let mut words = words.into_iter().collect();
-        let settings = Settings::take(&mut words)?;
+        let settings = ConfigFile::take(&mut words)?;
         let program = settings.apply(Self::command());
         let matches = program.try_get_matches_from(move_target_flags_last(words))?;
         let arguments = Self::from_arg_matches(&matches)?;

@@ -13,13 +13,13 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinHandle;
 
-use super::serve::{check_listen, lead, num_cores};
+use super::serve::{check_listen, num_cores, start_master};
 use crate::cli::args::Local;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// How long a process may take to exit before it is killed. Its tasks are already cancelled, and
 /// all acknowledged writes are on disk.
@@ -29,7 +29,7 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for jobs to fail after all workers have exited. This is longer than the failure
 /// detector takes to declare a worker dead.
-const LOSS_PATIENCE: Duration = Duration::from_secs(8);
+const WORKER_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Runs a cluster until it is interrupted. A single master runs in this process; several masters
 /// run as child processes.
@@ -56,14 +56,14 @@ pub(crate) async fn local(local: Local, context: &Context) -> Result<()> {
     }
     let key = context.key.clone();
     let config = node::Config { key, ..node::Config::new(local.data.clone(), local.listen) };
-    let node = lead(config).await?;
+    let node = start_master(config).await?;
     let mut workers = Vec::new();
     let addresses = [node.address().to_owned()];
     let result = serve(&local, context, &addresses, &mut workers, &mut operation, &stdout).await;
     if let Some(master) = node.master().filter(|_| result.is_err() && workers.is_empty()) {
         // Let the jobs fail from the loss of their workers, which is more informative than
         // "cancelled".
-        let failed = tokio::time::timeout(LOSS_PATIENCE, master.jobs_ended());
+        let failed = tokio::time::timeout(WORKER_LOSS_TIMEOUT, master.jobs_ended());
         let _ = operation.or_interrupted(async { Ok(failed.await) }).await;
     }
     if let Some(master) = node.master() {
@@ -148,7 +148,7 @@ async fn serve(
     }
     drop(first_lines);
     let (workers_text, slots_text) = (count(local.workers, "worker"), count(slots, "slot"));
-    complain(&format!("{workers_text} with {slots_text} each; press Ctrl-C to stop\n"));
+    write_stderr(&format!("{workers_text} with {slots_text} each; press Ctrl-C to stop\n"));
     let mut numbers: Vec<_> = (1..=local.workers).collect();
     loop {
         let mut ends =
@@ -163,9 +163,9 @@ async fn serve(
         drop(ends);
         let _ = tokio::time::timeout(STOP_TIMEOUT, workers.remove(index).output).await;
         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-        complain(&format!("warning: worker-{} exited: {status}\n", numbers.remove(index)));
+        write_stderr(&format!("warning: worker-{} exited: {status}\n", numbers.remove(index)));
     }
-    complain("stopping\n");
+    write_stderr("stopping\n");
     Ok(())
 }
 
@@ -204,7 +204,7 @@ fn spawn(
     let stdin = child.stdin.take().expect("its input is piped");
     let (ready, is_ready) = oneshot::channel();
     let lines = BufReader::new(child.stdout.take().expect("its output is piped"));
-    let output = tokio::spawn(hand_on(lines, ready, Arc::clone(stdout)));
+    let output = tokio::spawn(forward_output(lines, ready, Arc::clone(stdout)));
     Ok((Process { child, stdin, output }, is_ready))
 }
 
@@ -218,7 +218,7 @@ pub(crate) fn this_program(context: &Context) -> std::io::Result<Command> {
 /// Sends a node's first line to `ready`, and forwards each later line whole, such as the rows of a
 /// print sink. Reading continues if standard output is closed, because a worker whose output is
 /// closed would fail its tasks.
-async fn hand_on(
+async fn forward_output(
     mut lines: BufReader<ChildStdout>,
     ready: oneshot::Sender<String>,
     stdout: Arc<Mutex<Stdout>>,

@@ -25,11 +25,11 @@ use uuid::Uuid;
 
 use super::bootstrap::{recover, restore};
 use crate::cli::args::{Masters, MastersCommand};
-use crate::cli::connect::reach_leader;
+use crate::cli::connect::connect_leader;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::{Format, show_batch, write_pages, write_results};
-use crate::cli::stderr::complain;
+use crate::cli::output::{Format, format_batch, write_pages, write_results};
+use crate::cli::stderr::write_stderr;
 
 /// How long a configuration change may wait for an earlier change, or for a learner to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -39,7 +39,7 @@ const CHANGE_INTERVAL: Duration = Duration::from_millis(200);
 /// Runs `rainstorm masters` or one of its subcommands.
 pub(crate) async fn masters(masters: &Masters, context: &Context) -> Result<()> {
     let reach = async |target| {
-        let (channel, members) = reach_leader(target, context).await?;
+        let (channel, members) = connect_leader(target, context).await?;
         let client = MastersClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
         Ok::<_, CliError>(Leader { client, members })
     };
@@ -81,10 +81,10 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
     let reply = reply.map_err(|status| CliError::status(&status))?.into_inner();
     let rows = table(&reply, &members);
     let rows = rows.map_err(|error| CliError::failed("cannot show masters", &error))?;
-    write_pages(&show_batch(&rows, masters.format)?)?;
+    write_pages(&format_batch(&rows, masters.format)?)?;
     let votes = reply.masters.iter().filter(|master| master.votes).count();
     if masters.format == Format::Table && votes == 1 && reply.masters.len() == 2 {
-        complain("only one of two masters votes; add a third to tolerate a failure\n");
+        write_stderr("only one of two masters votes; add a third to tolerate a failure\n");
     }
     let member = |master: &MasterStatus| members.iter().find(|it| it.uuid == text_of(&master.node));
     let is_alive = |master: &MasterStatus| member(master).is_some_and(|it| it.state == "alive");
@@ -93,7 +93,7 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
         && reply.masters.iter().any(|master| master.votes && !is_alive(master))
         && let Some(MemberStatus { name, .. }) = spare.and_then(member)
     {
-        complain(&format!(
+        write_stderr(&format!(
             "a voter is down; if it is lost, replace it with `rainstorm masters add {name}`\n"
         ));
     }

@@ -15,10 +15,10 @@ use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use rainstorm_sql::show::members::table_of_members;
 
 use crate::cli::args::{Drain, Maintenance, Members};
-use crate::cli::connect::{add_admin_states, reach_any, reach_running};
+use crate::cli::connect::{add_admin_states, connect_any, connect_running};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::{Format, show_batch, write_pages, write_results, write_screen};
+use crate::cli::output::{Format, format_batch, write_pages, write_results, write_screen};
 
 /// How often `--watch` polls the member list.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,7 +26,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Lists the nodes of a cluster, once or whenever something changes.
 pub(crate) async fn members(members: &Members, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
-    let mut node = operation.or_interrupted(reach_any(&members.target, context)).await?;
+    let mut node = operation.or_interrupted(connect_any(&members.target, context)).await?;
     if !members.watch {
         let list = operation.or_interrupted(list(&mut node, context)).await?;
         return write_pages(&text_of(&list, members.format)?);
@@ -71,7 +71,7 @@ async fn list(
 fn text_of(members: &[MemberStatus], format: Format) -> Result<Vec<u8>> {
     let failed = |error: ArrowError| CliError::failed("cannot show members", &error);
     let rows = if format == Format::Table { brief(members) } else { table_of_members(members) };
-    show_batch(&rows.map_err(failed)?, format)
+    format_batch(&rows.map_err(failed)?, format)
 }
 
 /// Selects the columns that fit an 80-column terminal. A live node's administrative state replaces
@@ -100,7 +100,7 @@ fn brief(members: &[MemberStatus]) -> Result<RecordBatch, ArrowError> {
 /// Moves all tasks off a node.
 pub(crate) async fn drain(drain: &Drain, context: &Context) -> Result<()> {
     let moved = async {
-        let mut client = reach_running(&drain.target, context).await?.client;
+        let mut client = connect_running(&drain.target, context).await?.client;
         let request = DrainMemberRequest { name: drain.node.clone() };
         client.drain_member(request).await.map_err(|status| CliError::status(&status))
     };
@@ -115,7 +115,7 @@ pub(crate) async fn drain(drain: &Drain, context: &Context) -> Result<()> {
 /// Suspends failover for a node.
 pub(crate) async fn maintenance(maintenance: &Maintenance, context: &Context) -> Result<()> {
     let maintain = async {
-        let mut client = reach_running(&maintenance.target, context).await?.client;
+        let mut client = connect_running(&maintenance.target, context).await?.client;
         let duration_ms = maintenance.duration.as_millis() as u64;
         let request = MaintainMemberRequest { name: maintenance.node.clone(), duration_ms };
         client.maintain_member(request).await.map_err(|status| CliError::status(&status))
@@ -146,7 +146,7 @@ mod tests {
         };
         let members = [member("127.0.0.1-4600", &["master"]), member("worker-1", &["worker"])];
         let rows = brief(&members).unwrap();
-        let text = crate::cli::output::show_in(&rows, Format::Table, 80);
+        let text = crate::cli::output::format_with_width(&rows, Format::Table, 80);
         let text = String::from_utf8(text).unwrap();
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
         assert!(text.contains("worker-1") && text.contains("unreachable"), "{text}");
@@ -155,7 +155,8 @@ mod tests {
             admin_state: "drained".into(),
             ..member("worker-1", &["worker"])
         };
-        let text = crate::cli::output::show_in(&brief(&[drained]).unwrap(), Format::Table, 80);
+        let text =
+            crate::cli::output::format_with_width(&brief(&[drained]).unwrap(), Format::Table, 80);
         assert!(String::from_utf8(text).unwrap().contains(" drained "));
     }
 }

@@ -24,26 +24,26 @@ use rainstorm_sdfs::{ChunkId, epoch_from_wire};
 use uuid::Uuid;
 
 use crate::cli::args::{Decommission, FsTarget, Ring, Target};
-use crate::cli::connect::reach_leader;
+use crate::cli::connect::connect_leader;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::{Format, show_batch, write_pages};
-use crate::cli::progress::Meter;
-use crate::cli::stderr::complain;
+use crate::cli::output::{Format, format_batch, write_pages};
+use crate::cli::progress::TransferProgress;
+use crate::cli::stderr::write_stderr;
 
 /// How long a node may take to report its storage statistics.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a node is polled while it is being decommissioned.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The number of consecutive unanswered polls after which a node is considered gone.
-const SILENT_MAX: usize = 6;
+const MAX_UNANSWERED_POLLS: usize = 6;
 /// The number of polls without progress after which the cause is reported.
-const STILL_MAX: usize = 20;
+const MAX_STALLED_POLLS: usize = 20;
 /// The maximum number of chunks per verification request. The node reads each of them.
-const CONFIRMED_MAX: usize = 64;
+const VERIFY_BATCH_CHUNKS: usize = 64;
 
 /// The ring layout and the member list, as fetched from the leader.
-pub(super) struct Known {
+pub(super) struct RingView {
     leader: ChunksClient<Connection>,
     masters: MastersClient<Connection>,
     members: Vec<MemberStatus>,
@@ -51,9 +51,9 @@ pub(super) struct Known {
     caller: Caller,
 }
 
-impl Known {
+impl RingView {
     pub(super) async fn of(target: &Target, context: &Context) -> Result<Self> {
-        let (channel, members) = reach_leader(target, context).await?;
+        let (channel, members) = connect_leader(target, context).await?;
         let leader = ChunksClient::new(channel.clone());
         let mut masters = MastersClient::new(channel);
         let epoch = masters.epoch(EpochRequest {}).await;
@@ -110,7 +110,7 @@ impl Known {
     }
 
     /// Returns a node's storage statistics, or `None` if it does not respond.
-    async fn stock(&self, node: Uuid) -> Option<DescribeReply> {
+    async fn storage_stats(&self, node: Uuid) -> Option<DescribeReply> {
         let mut client = self.client(node)?;
         let answer =
             tokio::time::timeout(ANSWER_TIMEOUT, client.describe(DescribeRequest {})).await;
@@ -122,22 +122,22 @@ impl Known {
 pub(crate) async fn ring(ring: &Ring, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
     let work = async {
-        let known = Known::of(&ring.target, context).await?;
-        let nodes = known.epoch.nodes.keys();
-        let stocks = futures::future::join_all(nodes.map(|node| known.stock(*node))).await;
-        let rows = table(&known, &stocks);
+        let view = RingView::of(&ring.target, context).await?;
+        let nodes = view.epoch.nodes.keys();
+        let stats = futures::future::join_all(nodes.map(|node| view.storage_stats(*node))).await;
+        let rows = table(&view, &stats);
         let rows = rows.map_err(|error| CliError::failed("cannot show the ring", &error))?;
-        write_pages(&show_batch(&rows, ring.format)?)
+        write_pages(&format_batch(&rows, ring.format)?)
     };
     operation.or_interrupted(work).await
 }
 
 /// Returns a row for each node.
-fn table(known: &Known, stocks: &[Option<DescribeReply>]) -> Result<RecordBatch, ArrowError> {
-    let shares = Placement::new(&known.epoch).shares();
-    let nodes = || known.epoch.nodes.iter();
-    let names = nodes().map(|(node, _)| known.name(*node));
-    let member_state = |uuid| known.member(uuid).map_or("gone", |member| &*member.state);
+fn table(view: &RingView, stats: &[Option<DescribeReply>]) -> Result<RecordBatch, ArrowError> {
+    let shares = Placement::new(&view.epoch).shares();
+    let nodes = || view.epoch.nodes.iter();
+    let names = nodes().map(|(node, _)| view.name(*node));
+    let member_state = |uuid| view.member(uuid).map_or("gone", |member| &*member.state);
     let states = nodes().map(|(uuid, node)| match node.state {
         // The ring has not marked it down yet.
         State::Active if member_state(*uuid) != "alive" => member_state(*uuid),
@@ -154,18 +154,18 @@ fn table(known: &Known, stocks: &[Option<DescribeReply>]) -> Result<RecordBatch,
         ("state", Arc::new(StringArray::from_iter_values(states))),
         ("zone", Arc::new(StringArray::from_iter_values(zones))),
         ("percent_owned", Arc::new(Float64Array::from_iter_values(shares))),
-        ("chunks", numbers(stocks, |stock| stock.chunks)),
-        ("bytes", numbers(stocks, |stock| stock.bytes)),
-        ("bytes_free", numbers(stocks, |stock| stock.available_bytes)),
+        ("chunks", numbers(stats, |storage_stats| storage_stats.chunks)),
+        ("bytes", numbers(stats, |storage_stats| storage_stats.bytes)),
+        ("bytes_free", numbers(stats, |storage_stats| storage_stats.available_bytes)),
         ("uuid", Arc::new(StringArray::from_iter_values(uuids))),
     ])
 }
 
 /// A column of per-node statistics: its name and how to compute it.
-type Figure = (&'static str, fn(&DescribeReply) -> u64);
+type Statistic = (&'static str, fn(&DescribeReply) -> u64);
 
 /// The columns of `fs df`.
-pub(super) const DISKS: &[Figure] = &[
+pub(super) const DISKS: &[Statistic] = &[
     ("bytes", |it| it.bytes),
     ("bytes_free", |it| it.available_bytes),
     ("bytes_total", |it| it.total_bytes),
@@ -173,7 +173,7 @@ pub(super) const DISKS: &[Figure] = &[
 ];
 
 /// The columns of `fs cache`.
-pub(super) const CACHES: &[Figure] = &[
+pub(super) const CACHES: &[Statistic] = &[
     ("bytes", |it| it.cache_bytes),
     ("hits", |it| it.cache_hits),
     ("misses", |it| it.cache_misses),
@@ -185,58 +185,61 @@ fn percent(part: u64, all: u64) -> u64 {
 }
 
 /// Prints statistics of each node. A node that does not respond has NULLs.
-pub(super) async fn figures(
-    figures: &[Figure],
+pub(super) async fn statistics(
+    statistics: &[Statistic],
     format: Format,
     target: &FsTarget,
     context: &Context,
 ) -> Result<()> {
-    let known = Known::of(&target.into(), context).await?;
-    let mut nodes: Vec<Uuid> = known.epoch.nodes.keys().copied().collect();
-    nodes.sort_by_key(|node| known.name(*node));
-    let stocks = futures::future::join_all(nodes.iter().map(|node| known.stock(*node))).await;
-    let names = StringArray::from_iter_values(nodes.iter().map(|node| known.name(*node)));
-    let columns = figures.iter().map(|(name, get)| (*name, numbers(&stocks, *get)));
+    let view = RingView::of(&target.into(), context).await?;
+    let mut nodes: Vec<Uuid> = view.epoch.nodes.keys().copied().collect();
+    nodes.sort_by_key(|node| view.name(*node));
+    let stats = futures::future::join_all(nodes.iter().map(|node| view.storage_stats(*node))).await;
+    let names = StringArray::from_iter_values(nodes.iter().map(|node| view.name(*node)));
+    let columns = statistics.iter().map(|(name, get)| (*name, numbers(&stats, *get)));
     let rows = RecordBatch::try_from_iter(
         [("name", Arc::new(names) as ArrayRef)].into_iter().chain(columns),
     );
-    write_pages(&show_batch(
+    write_pages(&format_batch(
         &rows.map_err(|error| CliError::failed("cannot show nodes", &error))?,
         format,
     )?)
 }
 
-fn numbers(stocks: &[Option<DescribeReply>], get: fn(&DescribeReply) -> u64) -> ArrayRef {
-    Arc::new(stocks.iter().map(|stock| stock.as_ref().map(get)).collect::<UInt64Array>())
+fn numbers(stats: &[Option<DescribeReply>], get: fn(&DescribeReply) -> u64) -> ArrayRef {
+    Arc::new(
+        stats.iter().map(|storage_stats| storage_stats.as_ref().map(get)).collect::<UInt64Array>(),
+    )
 }
 
 /// Prints the nodes that store each chunk of a file.
 pub(crate) async fn locate(path: &str, target: &FsTarget, context: &Context) -> Result<()> {
-    let mut known = Known::of(&target.into(), context).await?;
-    let chunks = known.chunks_of(path).await?;
+    let mut view = RingView::of(&target.into(), context).await?;
+    let chunks = view.chunks_of(path).await?;
     if chunks.is_empty() {
-        complain(&format!("/{path} has no chunks: small files are stored on the masters\n"));
+        write_stderr(&format!("/{path} has no chunks: small files are stored on the masters\n"));
         return Ok(());
     }
     let mut hops = Vec::with_capacity(chunks.len());
     for chunk in &chunks {
         let key = ChunkId::from_slice(&chunk.hash).map_or(0, |id| id.key());
-        let found = known.leader.find(FindRequest { key }).await;
+        let found = view.leader.find(FindRequest { key }).await;
         hops.push(found.ok().map(|found| u64::from(found.into_inner().hops)));
     }
-    let placement = Placement::new(&known.epoch);
+    let placement = Placement::new(&view.epoch);
     let owners = |chunk: &HeldChunk| {
         ChunkId::from_slice(&chunk.hash).map_or_else(Vec::new, |id| placement.owners(id.key()))
     };
-    let whole = whole(&known, &chunks).await;
+    let intact_chunks = intact_chunks(&view, &chunks).await;
     let has = |chunk: &HeldChunk, node: &Uuid| {
-        whole.get(node).is_some_and(|hashes| hashes.contains(&chunk.hash))
+        intact_chunks.get(node).is_some_and(|hashes| hashes.contains(&chunk.hash))
     };
     let names = |nodes: Vec<Uuid>| {
-        nodes.into_iter().map(|node| known.name(node)).collect::<Vec<_>>().join(", ")
+        nodes.into_iter().map(|node| view.name(node)).collect::<Vec<_>>().join(", ")
     };
-    let having =
-        |chunk: &HeldChunk| names(whole.keys().copied().filter(|node| has(chunk, node)).collect());
+    let having = |chunk: &HeldChunk| {
+        names(intact_chunks.keys().copied().filter(|node| has(chunk, node)).collect())
+    };
     let lacking = |chunk: &HeldChunk| {
         names(owners(chunk).into_iter().filter(|node| !has(chunk, node)).collect())
     };
@@ -255,39 +258,42 @@ pub(crate) async fn locate(path: &str, target: &FsTarget, context: &Context) -> 
         ("hops", Arc::new(UInt64Array::from(hops))),
     ]);
     let rows = rows.map_err(|error| CliError::failed("cannot show chunks", &error))?;
-    write_pages(&show_batch(&rows, Format::Table)?)
+    write_pages(&format_batch(&rows, Format::Table)?)
 }
 
 /// Returns, for each live node, the hashes of those `chunks` of which it has an intact replica.
-pub(super) async fn whole(known: &Known, chunks: &[HeldChunk]) -> BTreeMap<Uuid, Vec<Bytes>> {
-    let mut whole = BTreeMap::new();
-    for node in known.epoch.nodes.keys() {
-        let Some(mut client) = known.client(*node) else { continue };
+pub(super) async fn intact_chunks(
+    view: &RingView,
+    chunks: &[HeldChunk],
+) -> BTreeMap<Uuid, Vec<Bytes>> {
+    let mut intact_chunks = BTreeMap::new();
+    for node in view.epoch.nodes.keys() {
+        let Some(mut client) = view.client(*node) else { continue };
         let mut found = Vec::new();
-        for some in chunks.chunks(CONFIRMED_MAX) {
+        for some in chunks.chunks(VERIFY_BATCH_CHUNKS) {
             let hashes = some.iter().map(|chunk| chunk.hash.clone()).collect();
             let confirmed = client.confirm(ConfirmRequest { hashes, listed: false }).await;
             found.extend(confirmed.map(|reply| reply.into_inner().hashes).unwrap_or_default());
         }
-        whole.insert(*node, found);
+        intact_chunks.insert(*node, found);
     }
-    whole
+    intact_chunks
 }
 
 /// Moves a node's chunks to other nodes, and waits until it has exited.
 pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
     let work = async {
-        let mut known = Known::of(&node.target, context).await?;
-        let uuid = known.node(&node.node)?;
+        let mut view = RingView::of(&node.target, context).await?;
+        let uuid = view.node(&node.node)?;
         let request = DecommissionRequest { node: Bytes::copy_from_slice(uuid.as_bytes()) };
-        let asked = known.masters.decommission(request).await;
+        let asked = view.masters.decommission(request).await;
         asked.map_err(|status| CliError::status(&status))?;
         let text = "other nodes will replace it; keep its disk until `rainstorm fs fsck` succeeds";
         let silent = || CliError::new(format!("{} is not responding: {text}", node.node));
-        dismiss(&known, uuid).await.ok_or_else(silent)?;
-        while known.stock(uuid).await.is_some() {
-            SystemClock.sleep(LOOK_INTERVAL).await;
+        dismiss(&view, uuid).await.ok_or_else(silent)?;
+        while view.storage_stats(uuid).await.is_some() {
+            SystemClock.sleep(POLL_INTERVAL).await;
         }
         Ok(())
     };
@@ -296,34 +302,34 @@ pub(crate) async fn decommission(node: &Decommission, context: &Context) -> Resu
 
 /// Waits until a node has no chunks, then tells it to exit. Returns `None` if it stops responding
 /// before that.
-async fn dismiss(known: &Known, node: Uuid) -> Option<()> {
-    let (mut left, mut silent, mut still) = (known.stock(node).await?.bytes, 0, 0);
-    let mut meter = Meter::new(format!("from {}", known.name(node)), Some(left));
-    while silent < SILENT_MAX {
+async fn dismiss(view: &RingView, node: Uuid) -> Option<()> {
+    let (mut left, mut silent, mut still) = (view.storage_stats(node).await?.bytes, 0, 0);
+    let mut meter = TransferProgress::new(format!("from {}", view.name(node)), Some(left));
+    while silent < MAX_UNANSWERED_POLLS {
         silent += 1;
-        if let Some(stock) = known.stock(node).await {
-            meter.add(left.saturating_sub(stock.bytes));
-            still = if stock.bytes == left { still + 1 } else { 0 };
-            if still == STILL_MAX {
-                name_obstacles(known, node).await;
+        if let Some(storage_stats) = view.storage_stats(node).await {
+            meter.add(left.saturating_sub(storage_stats.bytes));
+            still = if storage_stats.bytes == left { still + 1 } else { 0 };
+            if still == MAX_STALLED_POLLS {
+                report_blockers(view, node).await;
             }
-            (left, silent) = (stock.bytes, 0);
-            match known.client(node)?.dismiss(DismissRequest {}).await {
+            (left, silent) = (storage_stats.bytes, 0);
+            match view.client(node)?.dismiss(DismissRequest {}).await {
                 Ok(reply) if reply.get_ref().ends => return Some(()),
                 // It may exit before it replies.
-                Err(_) if stock.chunks == 0 => return Some(()),
+                Err(_) if storage_stats.chunks == 0 => return Some(()),
                 _ => {}
             }
         }
-        SystemClock.sleep(LOOK_INTERVAL).await;
+        SystemClock.sleep(POLL_INTERVAL).await;
     }
     None
 }
 
 /// Reports the nodes that cannot accept the chunks of the `leaving` node.
-async fn name_obstacles(known: &Known, leaving: Uuid) {
-    for (node, _) in known.epoch.nodes.iter().filter(|(node, it)| **node != leaving && it.owns()) {
-        let reason = match known.stock(*node).await {
+async fn report_blockers(view: &RingView, leaving: Uuid) {
+    for (node, _) in view.epoch.nodes.iter().filter(|(node, it)| **node != leaving && it.owns()) {
+        let reason = match view.storage_stats(*node).await {
             None => "is not responding",
             Some(DescribeReply { available_bytes, total_bytes, .. })
                 if rainstorm_sdfs::is_full(Space { available_bytes, total_bytes }) =>
@@ -332,6 +338,6 @@ async fn name_obstacles(known: &Known, leaving: Uuid) {
             }
             Some(_) => continue,
         };
-        complain(&format!("waiting for {}, which {reason}\n", known.name(*node)));
+        write_stderr(&format!("waiting for {}, which {reason}\n", view.name(*node)));
     }
 }

@@ -5,12 +5,12 @@ use std::path::Path;
 use rainstorm_proto::client::ExecuteRequest;
 
 use crate::cli::args::{JobOptions, Run, ScriptOptions, Submit};
-use crate::cli::connect::{reach_or_start, reach_running};
+use crate::cli::connect::{connect_or_start, connect_running};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::{Screen, execute};
+use crate::cli::execute::{ResultView, execute};
 use crate::cli::output::write_results;
-use crate::cli::request::{go_on, script_request};
+use crate::cli::request::{resume_command, script_request};
 
 /// The setting that names a job if `--name` is absent.
 const JOB_NAME: &str = "pipeline.name";
@@ -19,11 +19,11 @@ const JOB_NAME: &str = "pipeline.name";
 pub(crate) async fn run(run: Run, context: &Context) -> Result<()> {
     let mut request = request(&run.file, &run.job, &run.script)?;
     name_after(&run.file, &mut request);
-    let mut reached = reach_or_start(&run.target, true, context).await?;
-    let mut screen = Screen::new(run.format, &run.file.display().to_string(), false);
-    screen.go_on_with(go_on(std::env::args()));
-    let outcome = execute(&mut reached, request, &mut screen, &context.interrupt).await;
-    reached.close().await;
+    let mut connection = connect_or_start(&run.target, true, context).await?;
+    let mut view = ResultView::new(run.format, &run.file.display().to_string(), false);
+    view.set_resume_command(resume_command(std::env::args()));
+    let outcome = execute(&mut connection, request, &mut view, &context.interrupt).await;
+    connection.close().await;
     outcome.into_result()
 }
 
@@ -32,10 +32,10 @@ pub(crate) async fn submit(submit: Submit, context: &Context) -> Result<()> {
     let mut request =
         ExecuteRequest { detached: true, ..request(&submit.file, &submit.job, &submit.script)? };
     name_after(&submit.file, &mut request);
-    let mut reached = reach_running(&submit.target, context).await?;
-    let mut screen = Screen::new(submit.format, &submit.file.display().to_string(), false);
-    execute(&mut reached, request, &mut screen, &context.interrupt).await.into_result()?;
-    let ids = screen.jobs().join("\n") + "\n";
+    let mut connection = connect_running(&submit.target, context).await?;
+    let mut view = ResultView::new(submit.format, &submit.file.display().to_string(), false);
+    execute(&mut connection, request, &mut view, &context.interrupt).await.into_result()?;
+    let ids = view.jobs().join("\n") + "\n";
     write_results(ids.as_bytes())
 }
 

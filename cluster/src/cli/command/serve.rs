@@ -15,7 +15,7 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::interrupt::Operation;
 use crate::cli::output::write_results;
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// Runs a master until it is stopped.
 pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
@@ -48,12 +48,12 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
         logs: logs.config(),
         ..node::Config::new(data, listen)
     };
-    let node = lead(config).await?;
+    let node = start_master(config).await?;
     write_results(format!("master {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
-            complain("stopping\n");
-            if end == End::Asked {
+            write_stderr("stopping\n");
+            if end == StopReason::Signal {
                 node.hand_over_files().await;
             }
             None
@@ -69,7 +69,7 @@ pub(crate) async fn master(arguments: Master, context: &Context) -> Result<()> {
 ///
 /// # Errors
 /// If the node fails to start.
-pub(crate) async fn lead(config: node::Config) -> Result<Node> {
+pub(crate) async fn start_master(config: node::Config) -> Result<Node> {
     let config = node::Config { takes_up: true, ..config };
     Node::start(config).await.map_err(|error| CliError::from_error(&error))
 }
@@ -87,8 +87,8 @@ pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
     write_results(format!("worker {}\n", node.address()).as_bytes())?;
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
-            if end == End::Asked {
-                complain("moving tasks to other workers; interrupt again to exit immediately\n");
+            if end == StopReason::Signal {
+                write_stderr("moving tasks to other workers; interrupt again to exit immediately\n");
                 node.drain().await;
                 node.hand_over_files().await;
             }
@@ -169,18 +169,18 @@ pub(crate) fn key() -> Result<()> {
 
 /// Why a node stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
+enum StopReason {
     /// It received SIGINT or SIGTERM.
-    Asked,
+    Signal,
     /// Its parent process closed standard input.
-    WithParent,
+    ParentExited,
 }
 
 /// Waits for a signal, or for the end of standard input if `end_with_stdin` is set.
-async fn wait_for_end(operation: &mut Operation, end_with_stdin: bool) -> End {
+async fn wait_for_end(operation: &mut Operation, end_with_stdin: bool) -> StopReason {
     tokio::select! {
-        () = operation.interrupted() => End::Asked,
-        () = stdin_ended(), if end_with_stdin => End::WithParent,
+        () = operation.interrupted() => StopReason::Signal,
+        () = stdin_ended(), if end_with_stdin => StopReason::ParentExited,
     }
 }
 

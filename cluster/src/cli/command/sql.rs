@@ -9,7 +9,7 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::execute::Outcome;
 use crate::cli::repl;
-use crate::cli::session::{Handled, Pending, Session};
+use crate::cli::session::{Handled, Session, StatementBuffer};
 
 /// The number of lines of standard input that are read ahead.
 const QUEUED_LINES: usize = 16;
@@ -42,7 +42,7 @@ fn handle(session: &mut Session<'_>, text: &str) -> Result<bool> {
 /// Runs each statement of standard input once it is complete.
 fn run_stdin(session: &mut Session<'_>, context: &Context) -> Result<()> {
     let mut lines = read_lines();
-    let mut pending = Pending::of_input();
+    let mut pending = StatementBuffer::with_line_numbers();
     // An interrupt between two statements must not be lost.
     let mut operation = context.interrupt.begin();
     loop {

@@ -9,17 +9,17 @@ use rainstorm_engine::escape;
 
 use super::stdout::write_stdout;
 use super::terminal_width;
-use crate::cli::stderr::complain;
-use crate::cli::terminal::Lent;
+use crate::cli::stderr::write_stderr;
+use crate::cli::terminal::ChildTerminalGuard;
 
 /// The destination of a sequence of results.
 #[derive(Debug, Default)]
-pub(crate) struct Out {
+pub(crate) struct Destination {
     file: Option<(PathBuf, File)>,
-    pages: Option<Pages>,
+    pages: Option<Paging>,
 }
 
-impl Out {
+impl Destination {
     /// Redirects later results to a file, which is truncated, or to standard output if `path` is
     /// `None`.
     ///
@@ -59,11 +59,11 @@ impl Out {
 
     /// Begins a result. Only a result that `ends` can be paged.
     pub(crate) fn begin(&mut self, ends: bool) {
-        self.pages = if ends && self.file.is_none() { Pages::of_terminal() } else { None };
+        self.pages = if ends && self.file.is_none() { Paging::of_terminal() } else { None };
     }
 
     /// Returns whether the user has quit the pager.
-    pub(crate) fn is_left(&self) -> bool {
+    pub(crate) fn pager_was_quit(&self) -> bool {
         self.pages.as_ref().is_some_and(|pages| pages.left)
     }
 
@@ -84,7 +84,7 @@ impl Out {
     }
 }
 
-impl Write for Out {
+impl Write for Destination {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some((path, file)) = &mut self.file {
             let told = |error: io::Error| {
@@ -106,7 +106,7 @@ impl Write for Out {
 
 /// Buffers text, and starts a pager once the text is longer than the screen.
 #[derive(Debug)]
-struct Pages {
+struct Paging {
     command: String,
     /// The screen's height, minus a line for the prompt.
     room: usize,
@@ -120,10 +120,10 @@ struct Pages {
 #[derive(Debug)]
 struct Pager {
     child: Child,
-    _terminal: Lent,
+    _terminal: ChildTerminalGuard,
 }
 
-impl Pages {
+impl Paging {
     fn of_terminal() -> Option<Self> {
         if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
             return None;
@@ -160,7 +160,7 @@ impl Pages {
         if let Some(mut pager) = self.pager.take() {
             drop(pager.child.stdin.take());
             if pager.child.wait()?.code() == Some(NOT_FOUND) {
-                complain(
+                write_stderr(
                     "note: pager not found; set PAGER to another program, or to '' for none\n",
                 );
             }
@@ -183,7 +183,7 @@ const NOT_FOUND: i32 = 127;
 
 impl Pager {
     fn start(command: &str) -> io::Result<Self> {
-        let terminal = Lent::begin();
+        let terminal = ChildTerminalGuard::begin();
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).stdin(Stdio::piped());
         if std::env::var_os("LESS").is_none() {
@@ -225,7 +225,7 @@ mod tests {
     fn results_go_to_the_file_that_was_named_last() {
         let directory = tempfile::tempdir().unwrap();
         let (one, two) = (directory.path().join("one"), directory.path().join("two"));
-        let mut out = Out::default();
+        let mut out = Destination::default();
         for (path, text) in [(&one, "a"), (&two, "b")] {
             out.redirect(Some(path)).unwrap();
             out.begin(true);
@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_told_with_the_file() {
-        let mut out = Out::default();
+        let mut out = Destination::default();
         out.redirect(Some(Path::new("/dev/full"))).unwrap();
         let error = out.write_all(b"a").unwrap_err().to_string();
         assert!(error.starts_with("cannot write /dev/full: No space left on device"), "{error}");

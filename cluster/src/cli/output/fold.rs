@@ -70,16 +70,16 @@ impl Fold {
     }
 
     /// Returns the current rows, with all their columns.
-    pub(crate) fn standing(&self) -> Result<RecordBatch, ArrowError> {
+    pub(crate) fn current_rows(&self) -> Result<RecordBatch, ArrowError> {
         match &self.changes {
             None => concat_batches(&self.schema, &self.batches),
-            Some(changes) => changes.standing(&self.schema, &self.batches),
+            Some(changes) => changes.current_rows(&self.schema, &self.batches),
         }
     }
 
     /// Returns the current rows after ORDER BY, OFFSET and LIMIT, without the hidden sort columns.
     pub(crate) fn result(&self, started: &RowsStarted) -> Result<RecordBatch, ArrowError> {
-        let rows = sort(self.standing()?, started)?;
+        let rows = sort(self.current_rows()?, started)?;
         let offset = (started.offset as usize).min(rows.num_rows());
         let rest = rows.num_rows() - offset;
         let length = started.limit.map_or(rest, |limit| rest.min(limit as usize));
@@ -122,7 +122,7 @@ impl Changes {
         Ok(compact(&rows))
     }
 
-    fn standing(
+    fn current_rows(
         &self,
         schema: &SchemaRef,
         batches: &[RecordBatch],
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_is_taken_back_does_not_stand() {
+    fn a_retracted_row_is_removed() {
         assert_eq!(check(&[&[(1, 1), (2, 1)], &[(1, -1), (3, 1)]], &started()), [2, 3]);
     }
 
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_rows_stand_as_often_as_they_were_inserted() {
+    fn duplicate_rows_keep_their_multiplicity() {
         assert_eq!(check(&[&[(1, 1), (1, 1), (1, 1), (1, -1)]], &started()), [1, 1]);
     }
 

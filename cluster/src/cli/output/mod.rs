@@ -25,7 +25,7 @@ use rainstorm_proto::client::RowsStarted;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
-pub(crate) use self::destination::Out;
+pub(crate) use self::destination::Destination;
 use self::fold::Fold;
 use self::preview::Preview;
 use self::stdout::write_failed;
@@ -35,9 +35,9 @@ use self::values::with_intervals;
 use super::error::CliError;
 
 /// Column widths are computed from up to this many rows.
-const GATHERED_ROWS: usize = 1000;
+const LAYOUT_ROWS: usize = 1000;
 /// How long those rows are buffered if no more arrive.
-const GATHERING_TIME: Duration = Duration::from_millis(100);
+const LAYOUT_DELAY: Duration = Duration::from_millis(100);
 
 /// The output format of query results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -54,7 +54,7 @@ pub enum Format {
 
 /// When the table format shows each row as a record, like psql's `\x`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Records {
+pub(crate) enum Expanded {
     On,
     Off,
     /// Only if the table does not fit.
@@ -68,7 +68,7 @@ struct Style {
     format: Format,
     /// The terminal's width.
     width: Option<usize>,
-    records: Records,
+    records: Expanded,
 }
 
 impl Style {
@@ -96,7 +96,7 @@ enum Mode {
     /// Rows are collected, and written when the result is complete.
     Final(Fold),
     /// The first rows are buffered to compute column widths. The mode then becomes `Direct`.
-    Gathered(Vec<RecordBatch>),
+    Buffered(Vec<RecordBatch>),
     /// Rows are written as they arrive. `op` adds a column with the row kind.
     Direct { op: bool, layout: Option<Layout>, header_written: bool },
 }
@@ -115,7 +115,7 @@ fn is_limited(started: &RowsStarted) -> bool {
 enum Layout {
     Table(Table),
     /// Expanded display: one line per value.
-    Records,
+    Expanded,
 }
 
 impl RowWriter {
@@ -130,7 +130,7 @@ impl RowWriter {
         started: RowsStarted,
         schema: SchemaRef,
         width: Option<usize>,
-        records: Records,
+        records: Expanded,
     ) -> Result<Self, ArrowError> {
         let schema = with_intervals(RecordBatch::new_empty(schema))?.schema();
         let is_limited = is_limited(&started);
@@ -138,7 +138,7 @@ impl RowWriter {
         // Changes are written as they arrive, but the rows of a LIMIT are known only at the end.
         let shows_changes = format == Format::Changelog && !is_limited;
         let mode = if started.bounded && format == Format::Table && !waits {
-            Mode::Gathered(Vec::new())
+            Mode::Buffered(Vec::new())
         } else if started.bounded && waits && !shows_changes {
             Mode::Final(Fold::new(Arc::clone(&schema), started.retracts)?)
         } else {
@@ -152,7 +152,7 @@ impl RowWriter {
     }
 
     /// Adds a preview if the rows wait for the end of a pipe and a user watches.
-    pub(crate) fn with_preview(self, out: &Out) -> Self {
+    pub(crate) fn with_preview(self, out: &Destination) -> Self {
         let is_folded = matches!(self.mode, Mode::Final(_));
         Self { preview: Preview::of(&self.started, out).filter(|_| is_folded), ..self }
     }
@@ -191,10 +191,10 @@ impl RowWriter {
                 }
                 return fold.push(rows, weights).map_err(io::Error::other);
             }
-            Mode::Gathered(gathered) => {
-                gathered.push(rows);
-                let count = gathered.iter().map(RecordBatch::num_rows).sum::<usize>();
-                return if count < GATHERED_ROWS { Ok(()) } else { self.show_gathered(out) };
+            Mode::Buffered(buffered) => {
+                buffered.push(rows);
+                let count = buffered.iter().map(RecordBatch::num_rows).sum::<usize>();
+                return if count < LAYOUT_ROWS { Ok(()) } else { self.flush_buffered(out) };
             }
             Mode::Direct { .. } => {}
         }
@@ -205,10 +205,10 @@ impl RowWriter {
     }
 
     /// Returns how long buffered rows may wait for more rows, or `None` if none are buffered.
-    pub(crate) fn waits(&self) -> Option<Duration> {
+    pub(crate) fn flush_delay(&self) -> Option<Duration> {
         match &self.mode {
-            Mode::Gathered(rows) if !rows.is_empty() => Some(GATHERING_TIME),
-            _ => self.preview.as_ref().and_then(Preview::waits),
+            Mode::Buffered(rows) if !rows.is_empty() => Some(LAYOUT_DELAY),
+            _ => self.preview.as_ref().and_then(Preview::flush_delay),
         }
     }
 
@@ -216,18 +216,18 @@ impl RowWriter {
     ///
     /// # Errors
     /// If formatting or writing fails.
-    pub(crate) fn show_gathered(&mut self, out: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn flush_buffered(&mut self, out: &mut dyn Write) -> io::Result<()> {
         if let (Mode::Final(fold), Some(preview)) = (&self.mode, &mut self.preview) {
             return preview.show(fold, &self.started, self.style, out);
         }
-        let Mode::Gathered(gathered) = &mut self.mode else { return Ok(()) };
-        let rows = concat_batches(&self.schema, &std::mem::take(gathered));
+        let Mode::Buffered(buffered) = &mut self.mode else { return Ok(()) };
+        let rows = concat_batches(&self.schema, &std::mem::take(buffered));
         self.mode = Mode::direct(false);
         self.push(rows.map_err(io::Error::other)?, None, out)
     }
 
     /// Returns whether rows are written as they arrive, instead of at the end.
-    pub(crate) fn shows_at_once(&self) -> bool {
+    pub(crate) fn is_streaming(&self) -> bool {
         matches!(self.mode, Mode::Direct { .. }) || self.previews_changes()
     }
 
@@ -248,7 +248,7 @@ impl RowWriter {
                 self.rows = rows.num_rows();
                 self.style.inserted(&rows).map_err(io::Error::other)?
             }
-            Mode::Gathered(rows) => {
+            Mode::Buffered(rows) => {
                 let rows = concat_batches(&self.schema, &rows).map_err(io::Error::other)?;
                 let visible = (0..self.started.visible as usize).collect::<Vec<_>>();
                 let rows = rows.project(&visible).map_err(io::Error::other)?;
@@ -295,17 +295,19 @@ impl RowWriter {
                     layout
                 } else {
                     let table = match self.style.records {
-                        Records::On => None,
-                        Records::Auto if records::has_long_texts(rows)? => None,
-                        Records::Auto => Table::of_stream(&rows.schema(), rows, self.style.width)?,
-                        Records::Off => Table::of_stream(&rows.schema(), rows, None)?,
+                        Expanded::On => None,
+                        Expanded::Auto if records::has_long_texts(rows)? => None,
+                        Expanded::Auto => {
+                            Table::for_stream(&rows.schema(), rows, self.style.width)?
+                        }
+                        Expanded::Off => Table::for_stream(&rows.schema(), rows, None)?,
                     };
                     text.push_str(&table.as_ref().map(Table::header).unwrap_or_default());
-                    layout.insert(table.map_or(Layout::Records, Layout::Table))
+                    layout.insert(table.map_or(Layout::Expanded, Layout::Table))
                 };
                 text.push_str(&match layout {
                     Layout::Table(table) => table.body(rows)?,
-                    Layout::Records => records::records(rows, self.rows)?,
+                    Layout::Expanded => records::records(rows, self.rows)?,
                 });
                 Ok(text.into_bytes())
             }
@@ -314,16 +316,16 @@ impl RowWriter {
 }
 
 /// Formats a complete batch.
-pub(crate) fn show_batch(rows: &RecordBatch, format: Format) -> Result<Vec<u8>, CliError> {
+pub(crate) fn format_batch(rows: &RecordBatch, format: Format) -> Result<Vec<u8>, CliError> {
     let width = terminal_width();
-    final_text(format, rows, width, Records::Auto)
+    final_text(format, rows, width, Expanded::Auto)
         .map_err(|error| CliError::failed("cannot show rows", &error))
 }
 
 /// Returns rows as text for a terminal of a certain width.
 #[cfg(test)]
-pub(crate) fn show_in(rows: &RecordBatch, format: Format, width: usize) -> Vec<u8> {
-    final_text(format, rows, Some(width), Records::Auto).expect("printable")
+pub(crate) fn format_with_width(rows: &RecordBatch, format: Format, width: usize) -> Vec<u8> {
+    final_text(format, rows, Some(width), Expanded::Auto).expect("printable")
 }
 
 /// Writes text to standard output, through a pager where it is longer than the screen.
@@ -331,7 +333,7 @@ pub(crate) fn show_in(rows: &RecordBatch, format: Format, width: usize) -> Vec<u
 /// # Errors
 /// `OutputClosed` if the reader has closed it.
 pub(crate) fn write_pages(text: &[u8]) -> Result<(), CliError> {
-    let mut out = Out::default();
+    let mut out = Destination::default();
     out.begin(true);
     out.write_all(text).and_then(|()| out.end()).map_err(write_failed)
 }
@@ -357,7 +359,7 @@ fn final_text(
     format: Format,
     rows: &RecordBatch,
     width: Option<usize>,
-    as_records: Records,
+    as_records: Expanded,
 ) -> Result<Vec<u8>, ArrowError> {
     match format {
         Format::Json => json_text(rows),
@@ -366,7 +368,7 @@ fn final_text(
             let footer = table::footer(rows.num_rows());
             let lines;
             let mut rows = rows;
-            if as_records != Records::On
+            if as_records != Expanded::On
                 && rows.num_columns() == 1
                 && records::has_long_texts(rows)?
             {
@@ -374,10 +376,10 @@ fn final_text(
                 rows = &lines;
             }
             let table = match as_records {
-                Records::On => None,
-                Records::Auto if records::has_long_texts(rows)? => None,
-                Records::Auto => Table::new(&rows.schema(), rows, width)?,
-                Records::Off => Table::new(&rows.schema(), rows, None)?,
+                Expanded::On => None,
+                Expanded::Auto if records::has_long_texts(rows)? => None,
+                Expanded::Auto => Table::new(&rows.schema(), rows, width)?,
+                Expanded::Off => Table::new(&rows.schema(), rows, None)?,
             };
             let text = match table {
                 Some(table) => table.header() + &table.body(rows)?,
@@ -400,7 +402,7 @@ mod tests {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
         let started = RowsStarted { visible: 1, bounded: true, ..RowsStarted::default() };
         let writer =
-            RowWriter::new(Format::Table, started, Arc::clone(&schema), None, Records::Auto)
+            RowWriter::new(Format::Table, started, Arc::clone(&schema), None, Expanded::Auto)
                 .unwrap();
         let rows = move |range: std::ops::Range<i64>| {
             let column = Int64Array::from_iter_values(range);
@@ -414,10 +416,10 @@ mod tests {
         let (mut writer, rows) = table_of_numbers();
         let mut out = Vec::new();
         writer.push(rows(0..400), None, &mut out).unwrap();
-        assert_eq!((out.len(), writer.waits()), (0, Some(GATHERING_TIME)));
+        assert_eq!((out.len(), writer.flush_delay()), (0, Some(LAYOUT_DELAY)));
         writer.push(rows(400..1000), None, &mut out).unwrap();
         let lines = |out: &[u8]| String::from_utf8_lossy(out).lines().count();
-        assert_eq!((lines(&out), writer.waits()), (1002, None));
+        assert_eq!((lines(&out), writer.flush_delay()), (1002, None));
         writer.push(rows(1000..1001), None, &mut out).unwrap();
         assert_eq!(lines(&out), 1003);
         assert_eq!(writer.finish(&mut out).unwrap(), 1001);
@@ -429,7 +431,7 @@ mod tests {
         let (mut writer, rows) = table_of_numbers();
         let mut out = Vec::new();
         writer.push(rows(0..1), None, &mut out).unwrap();
-        writer.show_gathered(&mut out).unwrap();
+        writer.flush_buffered(&mut out).unwrap();
         assert!(String::from_utf8_lossy(&out).ends_with(" 0\n"));
         writer.push(rows(1..2), None, &mut out).unwrap();
         assert_eq!(writer.finish(&mut out).unwrap(), 2);
@@ -450,9 +452,9 @@ mod tests {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
         let at_once = |format, bounded, retracts| {
             let started = RowsStarted { visible: 1, bounded, retracts, ..RowsStarted::default() };
-            RowWriter::new(format, started, Arc::clone(&schema), None, Records::Auto)
+            RowWriter::new(format, started, Arc::clone(&schema), None, Expanded::Auto)
                 .unwrap()
-                .shows_at_once()
+                .is_streaming()
         };
         assert!(!at_once(Format::Table, true, true) && !at_once(Format::Csv, true, true));
         assert!(at_once(Format::Table, false, true) && at_once(Format::Csv, true, false));

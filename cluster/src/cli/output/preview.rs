@@ -10,8 +10,8 @@ use arrow::array::{Int8Array, RecordBatch};
 use rainstorm_proto::client::RowsStarted;
 
 use super::fold::Fold;
-use super::{Mode, Out, RowWriter, Style};
-use crate::cli::stderr::complain;
+use super::{Destination, Mode, RowWriter, Style};
+use crate::cli::stderr::write_stderr;
 
 /// How long new rows wait for the end of the pipe before they are previewed.
 const DELAY: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ enum Kind {
 
 impl Preview {
     /// Returns the preview of a folded result, if it depends on a pipe and a user can see it.
-    pub(super) fn of(started: &RowsStarted, out: &Out) -> Option<Self> {
+    pub(super) fn of(started: &RowsStarted, out: &Destination) -> Option<Self> {
         let kind = if !out.is_terminal() {
             io::stderr().is_terminal().then_some(Kind::Hint { is_told: false })?
         } else if super::is_limited(started) {
@@ -47,7 +47,7 @@ impl Preview {
     }
 
     /// Returns the time until [`Self::show`] is due.
-    pub(super) fn waits(&self) -> Option<Duration> {
+    pub(super) fn flush_delay(&self) -> Option<Duration> {
         self.due.map(|due| due.saturating_duration_since(Instant::now()))
     }
 
@@ -82,8 +82,8 @@ impl Preview {
         self.due = None;
         match &mut self.kind {
             Kind::Changes(writer) => {
-                complain("note: the input is still open; changes are shown as they come\n");
-                let rows = fold.standing().map_err(io::Error::other)?;
+                write_stderr("note: the input is still open; changes are shown as they come\n");
+                let rows = fold.current_rows().map_err(io::Error::other)?;
                 let mode = Mode::direct(started.retracts);
                 let changes = RowWriter::in_mode(mode, style, started.clone(), rows.schema());
                 writer.insert(Box::new(changes)).push(rows, None, out)
@@ -93,7 +93,7 @@ impl Preview {
                 if shown.as_ref() == Some(&rows) {
                     return Ok(());
                 }
-                complain("note: the input is still open; these are the rows so far\n");
+                write_stderr("note: the input is still open; these are the rows so far\n");
                 out.write_all(&style.inserted(shown.insert(rows)).map_err(io::Error::other)?)
             }
             Kind::Hint { is_told } => {
@@ -103,7 +103,7 @@ impl Preview {
                 } else {
                     "; --format changelog writes changes as they come"
                 };
-                complain(&format!(
+                write_stderr(&format!(
                     "note: rows are written when the input ends or at Ctrl-C{way_out}\n"
                 ));
                 Ok(())

@@ -66,7 +66,7 @@ impl Table {
     ///
     /// # Errors
     /// If a value cannot be formatted.
-    pub(crate) fn of_stream(
+    pub(crate) fn for_stream(
         schema: &SchemaRef,
         first: &RecordBatch,
         width: Option<usize>,
@@ -346,7 +346,7 @@ mod tests {
             RecordBatch::try_new(Arc::clone(&schema), vec![number, time, text]).expect("a row")
         };
         for width in [Some(70), None] {
-            let table = Table::of_stream(&schema, &row(1), width).expect("printable");
+            let table = Table::for_stream(&schema, &row(1), width).expect("printable");
             let text = shown(&table.expect("fits"), &row(i64::MIN));
             assert!(
                 text.contains(" -9223372036854775808 | 2001-01-01 00:00:00.000 | x\n"),

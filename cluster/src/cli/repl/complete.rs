@@ -9,7 +9,7 @@ use rainstorm_engine::escape;
 use rainstorm_planner::settings::Settings;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 
-use crate::cli::session::{Known, Names};
+use crate::cli::session::{KnownNames, NameCache};
 
 const KEYWORDS: &str = "ALTER AND ARRAY AS ASC BETWEEN BIGINT BOOLEAN BY CASE CAST COUNT CREATE \
     CUMULATE DATE DECIMAL DELETE DESC DESCRIBE DESCRIPTOR DISTINCT DOUBLE DROP ELSE END EXECUTE \
@@ -27,26 +27,26 @@ const COMMANDS: &str = "\\? \\d \\d+ \\df \\dt \\dv \\e \\i \\o \\q \\timing \\x
 
 /// Completes the word before the cursor.
 pub(super) struct SqlCompleter {
-    names: Names,
+    names: NameCache,
     /// Whether the last Tab was part of pasted text.
     is_pasted: Arc<AtomicBool>,
 }
 
 impl SqlCompleter {
-    pub(super) fn new(names: Names, is_pasted: Arc<AtomicBool>) -> Self {
+    pub(super) fn new(names: NameCache, is_pasted: Arc<AtomicBool>) -> Self {
         Self { names, is_pasted }
     }
 }
 
 /// The candidates for the text before the cursor.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Offer {
+struct Candidates {
     /// The byte offset at which a candidate replaces the text.
     start: usize,
     values: Vec<String>,
 }
 
-impl Offer {
+impl Candidates {
     /// Drops values with control characters. The editor would print them as they are, and an
     /// escaped name would be another name.
     fn printable(mut self) -> Self {
@@ -57,43 +57,43 @@ impl Offer {
 
 impl Completer for SqlCompleter {
     fn complete(&mut self, line: &str, position: usize) -> CompletionResult {
-        let mut offer = if self.is_pasted.load(Ordering::Relaxed) {
-            Offer { start: position, values: vec!["\t".to_owned()] }
+        let mut candidates = if self.is_pasted.load(Ordering::Relaxed) {
+            Candidates { start: position, values: vec!["\t".to_owned()] }
         } else {
-            offer(line, position, &self.names.known()).printable()
+            candidates(line, position, &self.names.known()).printable()
         };
-        let completes = !offer.values.is_empty() && offer.values != ["\t"];
-        if offer.values.is_empty() {
+        let completes = !candidates.values.is_empty() && candidates.values != ["\t"];
+        if candidates.values.is_empty() {
             // A menu without values would stay open, and take the next key for a choice.
-            offer.values.push(line[offer.start..position].to_owned());
+            candidates.values.push(line[candidates.start..position].to_owned());
         }
         let suggestion = |value: String| Suggestion {
             append_whitespace: completes && !value.ends_with(['(', '/']),
             value,
-            span: Span::new(offer.start, position),
+            span: Span::new(candidates.start, position),
             ..Suggestion::default()
         };
-        CompletionResult::fresh(offer.values.into_iter().map(suggestion).collect::<Vec<_>>())
+        CompletionResult::fresh(candidates.values.into_iter().map(suggestion).collect::<Vec<_>>())
     }
 }
 
-fn offer(text: &str, position: usize, known: &Known) -> Offer {
+fn candidates(text: &str, position: usize, known: &KnownNames) -> Candidates {
     let before = &text[..position];
     let line = before.rsplit('\n').next().unwrap_or(before);
     if let Some(quote) = open_quote(before) {
         let start = quote + 1;
         let values = quoted(text, &before[..quote], &before[start..], known);
-        return Offer { start, values };
+        return Candidates { start, values };
     }
     if let Some(argument) = argument(line.trim_start()) {
         let start = position - argument.1.len();
-        return Offer { start, values: of_command(argument, known) };
+        return Candidates { start, values: complete_argument(argument, known) };
     }
     let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '\\';
     let start = before.rfind(|c| !is_word(c));
     let start = start.map_or(0, |at| at + before[at..].chars().next().map_or(1, char::len_utf8));
     let (before, word) = before.split_at(start);
-    Offer { start, values: of_word(text, before, word, known) }
+    Candidates { start, values: complete_word(text, before, word, known) }
 }
 
 /// Returns the offset of the opening quote, if the cursor is in a string literal.
@@ -111,18 +111,18 @@ fn argument(line: &str) -> Option<(&str, &str)> {
     command.starts_with('\\').then(|| (command, argument.trim_start()))
 }
 
-fn of_command((command, argument): (&str, &str), known: &Known) -> Vec<String> {
+fn complete_argument((command, argument): (&str, &str), known: &KnownNames) -> Vec<String> {
     match command {
-        "\\d" | "\\d+" => beginning(argument, known.tables.keys()),
+        "\\d" | "\\d+" => with_prefix(argument, known.tables.keys()),
         "\\i" | "\\o" => paths(argument),
-        "\\x" => beginning(argument, ["auto", "off", "on"]),
-        "\\timing" => beginning(argument, ["off", "on"]),
+        "\\x" => with_prefix(argument, ["auto", "off", "on"]),
+        "\\timing" => with_prefix(argument, ["off", "on"]),
         _ => Vec::new(),
     }
 }
 
 /// Returns the candidates that start with `word`, ignoring case.
-fn beginning<T: AsRef<str>>(word: &str, all: impl IntoIterator<Item = T>) -> Vec<String> {
+fn with_prefix<T: AsRef<str>>(word: &str, all: impl IntoIterator<Item = T>) -> Vec<String> {
     let begins = |candidate: &str| {
         candidate.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
     };
@@ -138,29 +138,32 @@ fn wants_table(before: &str) -> bool {
 }
 
 /// Returns columns, tables, functions and keywords, the latter two in the case of the word.
-fn of_word(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
+fn complete_word(text: &str, before: &str, word: &str, known: &KnownNames) -> Vec<String> {
     if word.starts_with('\\') {
-        return beginning(word, COMMANDS.split_whitespace());
+        return with_prefix(word, COMMANDS.split_whitespace());
     }
     if wants_table(before) {
-        return beginning(word, known.tables.keys());
+        return with_prefix(word, known.tables.keys());
     }
     if let Some(qualified) = before.strip_suffix('.') {
         let is_name = |c: char| c.is_alphanumeric() || c == '_';
         let table = qualified.rsplit(|c| !is_name(c)).next().unwrap_or_default();
         let own = known.tables.get(table).cloned();
-        return beginning(word, own.unwrap_or_else(|| columns(text, known).into_iter().collect()));
+        return with_prefix(
+            word,
+            own.unwrap_or_else(|| columns(text, known).into_iter().collect()),
+        );
     }
-    let mut found = beginning(word, columns(text, known));
+    let mut found = with_prefix(word, columns(text, known));
     if word.is_empty() {
         // Without a prefix, only the columns of tables in the statement are worth offering.
         return if names_tables(text, known) { found } else { Vec::new() };
     }
-    found.extend(beginning(word, known.tables.keys()));
+    found.extend(with_prefix(word, known.tables.keys()));
     let lower = word.chars().any(char::is_lowercase);
     let cased = |text: String| if lower { text.to_lowercase() } else { text };
-    let functions = beginning(word, &known.functions).into_iter();
-    let keywords = beginning(word, KEYWORDS.split_whitespace());
+    let functions = with_prefix(word, &known.functions).into_iter();
+    let keywords = with_prefix(word, KEYWORDS.split_whitespace());
     let is_function = |name: &String| !keywords.contains(name);
     found.extend(functions.filter(is_function).map(|name| cased(name) + "("));
     let called = |word: String| if CALLED.contains(&&*word) { word + "(" } else { word };
@@ -169,18 +172,18 @@ fn of_word(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
 }
 
 /// Returns the columns of each table that `text` mentions.
-fn tables_of<'a>(text: &str, known: &'a Known) -> Vec<&'a Vec<String>> {
+fn tables_of<'a>(text: &str, known: &'a KnownNames) -> Vec<&'a Vec<String>> {
     let words: BTreeSet<_> = text.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     let tables = known.tables.iter().filter(|(name, _)| words.contains(name.as_str()));
     tables.map(|(_, columns)| columns).collect()
 }
 
-fn names_tables(text: &str, known: &Known) -> bool {
+fn names_tables(text: &str, known: &KnownNames) -> bool {
     !tables_of(text, known).is_empty()
 }
 
 /// Returns the columns of the tables that `text` mentions, or of all tables if it mentions none.
-fn columns(text: &str, known: &Known) -> BTreeSet<String> {
+fn columns(text: &str, known: &KnownNames) -> BTreeSet<String> {
     let mut tables = tables_of(text, known);
     if tables.is_empty() {
         tables = known.tables.values().collect();
@@ -189,7 +192,7 @@ fn columns(text: &str, known: &Known) -> BTreeSet<String> {
 }
 
 /// Completes a string literal: a setting after SET, a key in WITH, or a value of either.
-fn quoted(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
+fn quoted(text: &str, before: &str, word: &str, known: &KnownNames) -> Vec<String> {
     let before = before.trim_end();
     let closed = |values: Vec<String>| {
         let close = |value: String| if value.ends_with('/') { value } else { value + "'" };
@@ -197,24 +200,24 @@ fn quoted(text: &str, before: &str, word: &str, known: &Known) -> Vec<String> {
     };
     let last = before.split_whitespace().next_back().unwrap_or_default();
     if last.eq_ignore_ascii_case("SET") || last.eq_ignore_ascii_case("RESET") {
-        return closed(beginning(word, &known.settings));
+        return closed(with_prefix(word, &known.settings));
     }
     if let Some(before) = before.strip_suffix('=') {
         let key = before.trim_end().trim_end_matches('\'').rsplit('\'').next();
         return match key.unwrap_or_default() {
             "path" => closed(paths(word)),
-            "connector" => closed(beginning(word, connector::names())),
-            "format" => closed(beginning(word, ["csv", "json", "parquet"])),
-            "compression" => closed(beginning(word, ["auto", "gzip", "none", "zstd"])),
-            "on-error" => closed(beginning(word, ["fail", "skip"])),
+            "connector" => closed(with_prefix(word, connector::names())),
+            "format" => closed(with_prefix(word, ["csv", "json", "parquet"])),
+            "compression" => closed(with_prefix(word, ["auto", "gzip", "none", "zstd"])),
+            "on-error" => closed(with_prefix(word, ["fail", "skip"])),
             key if key.starts_with("csv.") || key.starts_with("json.") => {
-                closed(beginning(word, ["false", "true"]))
+                closed(with_prefix(word, ["false", "true"]))
             }
-            key => closed(beginning(word, Settings::choices(key))),
+            key => closed(with_prefix(word, Settings::choices(key))),
         };
     }
     let in_options = before.ends_with(['(', ',']) && before.to_uppercase().contains("WITH");
-    if in_options { closed(beginning(word, keys(text))) } else { Vec::new() }
+    if in_options { closed(with_prefix(word, keys(text))) } else { Vec::new() }
 }
 
 /// Returns the options of the connector that `text` names, or of all connectors.
@@ -260,18 +263,18 @@ fn paths(typed: &str) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn names() -> Names {
+    fn names() -> NameCache {
         let flights: &[&str] = &["flight", "airport", "dep_delay"];
         let fleet: &[&str] = &["tail", "model"];
         let tables = [("flights", flights), ("Fleet", fleet)];
-        Names::of(&tables, &["FLOOR", "FIRST_VALUE"], &["parallelism.default", "state.ttl"])
+        NameCache::of(&tables, &["FLOOR", "FIRST_VALUE"], &["parallelism.default", "state.ttl"])
     }
 
     #[test]
     fn a_name_with_control_characters_is_not_offered() {
-        let names = Names::of(&[("ta\x1b[2J", &[]), ("tb", &[])], &[], &[]);
-        let offer = offer("SELECT * FROM t", 15, &names.known());
-        assert_eq!(offer.printable().values, ["tb"]);
+        let names = NameCache::of(&[("ta\x1b[2J", &[]), ("tb", &[])], &[], &[]);
+        let candidates = candidates("SELECT * FROM t", 15, &names.known());
+        assert_eq!(candidates.printable().values, ["tb"]);
     }
 
     /// Completes at the `|` of a text.
@@ -279,8 +282,8 @@ mod tests {
         let position = text.find('|').expect("a cursor");
         let text = text.replace('|', "");
         let names = names();
-        let offer = offer(&text, position, &names.known());
-        offer.values.join(" ")
+        let candidates = candidates(&text, position, &names.known());
+        candidates.values.join(" ")
     }
 
     #[test]
@@ -349,7 +352,7 @@ mod tests {
     #[test]
     fn the_word_before_the_cursor_is_replaced() {
         let is_pasted = Arc::new(AtomicBool::new(false));
-        let mut completer = SqlCompleter::new(Names::default(), Arc::clone(&is_pasted));
+        let mut completer = SqlCompleter::new(NameCache::default(), Arc::clone(&is_pasted));
         let result = completer.complete("SELECT ä, hav", 14);
         let spans: Vec<_> = result.suggestions().iter().map(|it| it.span).collect();
         assert_eq!(spans, [Span::new(11, 14)]);

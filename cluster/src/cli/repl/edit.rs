@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::cli::error::{CliError, Result};
-use crate::cli::terminal::Lent;
+use crate::cli::terminal::ChildTerminalGuard;
 
 /// Opens `text` in $VISUAL, $EDITOR or vi, and returns the edited text.
 ///
@@ -40,7 +40,7 @@ fn editor(variable: impl Fn(&str) -> Option<String>) -> String {
 }
 
 fn run(editor: &str, path: &Path) -> Result<()> {
-    let _terminal = Lent::begin();
+    let _terminal = ChildTerminalGuard::begin();
     // An editor may be given with options.
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(format!("{editor} \"$1\"")).arg("sh").arg(path);

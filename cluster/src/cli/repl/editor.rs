@@ -13,15 +13,15 @@ use reedline::{
 };
 
 use super::complete::SqlCompleter;
-use crate::cli::session::{Meta, Names};
-use crate::cli::stderr::complain;
+use crate::cli::session::{Input, NameCache};
+use crate::cli::stderr::write_stderr;
 
 const HISTORY_LINES: usize = 10_000;
 const MENU: &str = "completion_menu";
 /// Characters other than letters and digits that occur in names, settings and paths.
 const WORD: &str = "_.-/\\";
 
-pub(super) fn editor(names: Names) -> Reedline {
+pub(super) fn editor(names: NameCache) -> Reedline {
     let mut keys = default_emacs_keybindings();
     let complete = ReedlineEvent::UntilFound(vec![
         ReedlineEvent::Menu(MENU.to_owned()),
@@ -46,12 +46,12 @@ pub(super) fn editor(names: Names) -> Reedline {
         .with_partial_completions(true)
         .with_quick_completions(true)
         .with_menu(menu)
-        .with_validator(Box::new(Whole));
+        .with_validator(Box::new(StatementValidator));
     if let Some(home) = std::env::home_dir() {
         let path = home.join(".rainstorm_history");
         match FileBackedHistory::with_file(HISTORY_LINES, path) {
             Ok(history) => editor = editor.with_history(Box::new(history)),
-            Err(error) => complain(&format!("warning: cannot save the history: {error}\n")),
+            Err(error) => write_stderr(&format!("warning: cannot save the history: {error}\n")),
         }
     }
     editor
@@ -67,7 +67,7 @@ struct Keys {
 }
 
 /// Keys that arrive closer together than this were pasted.
-const TOO_FAST: Duration = Duration::from_millis(5);
+const PASTE_INTERVAL: Duration = Duration::from_millis(5);
 
 impl EditMode for Keys {
     fn parse_event(&mut self, event: ReedlineRawEvent) -> ReedlineEvent {
@@ -76,7 +76,7 @@ impl EditMode for Keys {
             self.tab = Some(Instant::now());
             self.is_pasted.store(false, Ordering::Relaxed);
         } else if let Some(tab) = self.tab.take() {
-            self.is_pasted.store(tab.elapsed() < TOO_FAST, Ordering::Relaxed);
+            self.is_pasted.store(tab.elapsed() < PASTE_INTERVAL, Ordering::Relaxed);
         }
         match ReedlineRawEvent::try_from(event) {
             Ok(event) => self.emacs.parse_event(event),
@@ -90,11 +90,11 @@ impl EditMode for Keys {
 }
 
 /// Continues a statement over several lines until its semicolon.
-struct Whole;
+struct StatementValidator;
 
-impl Validator for Whole {
+impl Validator for StatementValidator {
     fn validate(&self, text: &str) -> ValidationResult {
-        let ends = Meta::is_one_line(text) || Meta::before_quit(text).is_some();
+        let ends = Input::is_command(text) || Input::before_quit(text).is_some();
         if ends || Planner::is_complete(text) {
             ValidationResult::Complete
         } else {
@@ -104,14 +104,15 @@ impl Validator for Whole {
 }
 
 /// Prints a buffered line as if it had been typed at the prompt.
-pub(super) fn echo(line: &str, goes_on: bool) {
-    let prompt = if goes_on { GOES_ON.to_owned() } else { format!("{NAME}{INDICATOR}") };
-    complain(&format!("{prompt}{}\n", line.trim_end()));
+pub(super) fn echo(line: &str, is_continuation: bool) {
+    let prompt =
+        if is_continuation { CONTINUATION.to_owned() } else { format!("{NAME}{INDICATOR}") };
+    write_stderr(&format!("{prompt}{}\n", line.trim_end()));
 }
 
 const NAME: &str = "rainstorm";
 const INDICATOR: &str = "> ";
-const GOES_ON: &str = "      ...> ";
+const CONTINUATION: &str = "      ...> ";
 
 pub(super) struct Prompt;
 
@@ -129,7 +130,7 @@ impl reedline::Prompt for Prompt {
     }
 
     fn render_prompt_multiline_indicator(&self) -> std::borrow::Cow<'_, str> {
-        GOES_ON.into()
+        CONTINUATION.into()
     }
 
     fn render_prompt_history_search_indicator(

@@ -14,10 +14,10 @@ use super::args::Sql;
 use super::context::Context;
 use super::error::{CliError, Result};
 use super::execute::Outcome;
-use super::input_buffer::{Next, TypeAhead};
-use super::session::{Handled, Meta, Names, Pending, Session};
-use super::stderr::complain;
-use super::terminal::Quiet;
+use super::input_buffer::{InputBuffer, Next};
+use super::session::{Handled, Input, NameCache, Session, StatementBuffer};
+use super::stderr::write_stderr;
+use super::terminal::RawModeGuard;
 
 /// Reads and runs statements until the user quits.
 ///
@@ -25,17 +25,17 @@ use super::terminal::Quiet;
 /// If the cluster is unreachable, or the terminal fails.
 pub(super) fn run(sql: Sql, context: &Context) -> Result<()> {
     let mut session = Session::start(sql, context, true)?;
-    context.interrupt.stay(true);
-    complain("Rainstorm. End statements with ; and type \\? for help.\n");
-    let quiet = Quiet::begin();
+    context.interrupt.set_interactive(true);
+    write_stderr("Rainstorm. End statements with ; and type \\? for help.\n");
+    let raw_mode = RawModeGuard::begin();
     session.listen();
-    let names = Names::default();
+    let names = NameCache::default();
     let ended = context.interrupt.ended();
     let editor = editor(names.clone()).with_break_signal(Arc::clone(&ended));
-    let (pending, last) = (Pending::default(), String::new());
+    let (pending, last) = (StatementBuffer::default(), String::new());
     let result = Repl { session: &mut session, editor, names, pending, last, ended }.run();
-    drop(quiet);
-    context.interrupt.stay(false);
+    drop(raw_mode);
+    context.interrupt.set_interactive(false);
     session.close();
     result
 }
@@ -43,9 +43,9 @@ pub(super) fn run(sql: Sql, context: &Context) -> Result<()> {
 struct Repl<'s, 'c> {
     session: &'s mut Session<'c>,
     editor: Reedline,
-    names: Names,
+    names: NameCache,
     /// The incomplete statement.
-    pending: Pending,
+    pending: StatementBuffer,
     /// The previous statement, for `\e`.
     last: String,
     /// Set by SIGTERM.
@@ -55,10 +55,10 @@ struct Repl<'s, 'c> {
 /// What the prompt does after a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flow {
-    GoesOn,
+    Continue,
     /// Discard the rest of the text that was entered with it.
-    Stops,
-    Leaves,
+    DiscardRest,
+    Quit,
 }
 
 impl Repl<'_, '_> {
@@ -78,10 +78,10 @@ impl Repl<'_, '_> {
                     echo(&line, !self.pending.is_empty());
                     self.line(&line, true)
                 }
-                Some(Next::End) => Flow::Leaves,
+                Some(Next::End) => Flow::Quit,
                 None => self.edit()?,
             };
-            if flow == Flow::Leaves {
+            if flow == Flow::Quit {
                 return Ok(());
             }
         }
@@ -92,27 +92,27 @@ impl Repl<'_, '_> {
         self.session.refresh(&self.names);
         if self.session.keys().is_some_and(|keys| keys.has_next()) {
             // A line arrived while the names were being fetched.
-            return Ok(Flow::GoesOn);
+            return Ok(Flow::Continue);
         }
         let begun = self.pending.take().unwrap_or_default();
-        let rest = self.session.keys().map(TypeAhead::rest).unwrap_or_default();
+        let rest = self.session.keys().map(InputBuffer::rest).unwrap_or_default();
         self.editor.run_edit_commands(&[EditCommand::InsertString(begun + &rest)]);
         loop {
             match self.editor.read_line(&Prompt) {
                 Ok(Signal::Success(text)) => return Ok(self.text(&text)),
                 Ok(Signal::ExternalBreak(_)) => {
-                    complain("\n");
+                    write_stderr("\n");
                     return Err(CliError::Interrupted);
                 }
                 // Ctrl-D.
                 Ok(Signal::HostCommand(_)) if self.is_at_new_line() => {
-                    complain("\n");
-                    return Ok(Flow::Leaves);
+                    write_stderr("\n");
+                    return Ok(Flow::Quit);
                 }
                 Ok(Signal::HostCommand(_)) => {
                     self.editor.run_edit_commands(&[EditCommand::Delete]);
                 }
-                Ok(_) => return Ok(Flow::GoesOn),
+                Ok(_) => return Ok(Flow::Continue),
                 Err(error) => return Err(CliError::io("cannot read from the terminal", error)),
             }
         }
@@ -129,14 +129,14 @@ impl Repl<'_, '_> {
     fn text(&mut self, text: &str) -> Flow {
         for line in text.split_inclusive('\n') {
             let flow = self.line(line, false);
-            if flow != Flow::GoesOn {
+            if flow != Flow::Continue {
                 return flow;
             }
         }
         // What remains is a trailing comment, which has no semicolon.
         match self.pending.take() {
             Some(rest) => self.handle(&rest),
-            None => Flow::GoesOn,
+            None => Flow::Continue,
         }
     }
 
@@ -144,9 +144,9 @@ impl Repl<'_, '_> {
     fn line(&mut self, line: &str, remember: bool) -> Flow {
         // `\q` quits even in the middle of a statement.
         if line.trim() == "\\q" {
-            return Flow::Leaves;
+            return Flow::Quit;
         }
-        let Some(text) = self.pending.push(line) else { return Flow::GoesOn };
+        let Some(text) = self.pending.push(line) else { return Flow::Continue };
         if remember {
             let item = HistoryItem::from_command_line(text.trim());
             // A failure to save the history is ignored.
@@ -158,21 +158,21 @@ impl Repl<'_, '_> {
     fn handle(&mut self, text: &str) -> Flow {
         // Save now, because closing the terminal kills the process without warning.
         let _ = self.editor.sync_history();
-        if !Meta::is_one_line(text) {
+        if !Input::is_command(text) {
             text.trim().clone_into(&mut self.last);
         }
         self.names.may_change(text);
         let handled = self.session.handle(text);
-        let dropped = self.session.keys().map_or(0, TypeAhead::dropped);
+        let dropped = self.session.keys().map_or(0, InputBuffer::dropped);
         if dropped > 0 {
             let lines = if dropped == 1 { "line was" } else { "lines were" };
-            complain(&format!("note: {dropped} pending input {lines} discarded\n"));
+            write_stderr(&format!("note: {dropped} pending input {lines} discarded\n"));
         }
         match handled {
-            Handled::Quit => Flow::Leaves,
+            Handled::Quit => Flow::Quit,
             Handled::Edit => self.edit_last(),
-            Handled::Done(Outcome::Cancelled) => Flow::Stops,
-            Handled::Done(_) => Flow::GoesOn,
+            Handled::Done(Outcome::Cancelled) => Flow::DiscardRest,
+            Handled::Done(_) => Flow::Continue,
         }
     }
 
@@ -183,7 +183,7 @@ impl Repl<'_, '_> {
             Ok(text) => text,
             Err(error) => {
                 error.report();
-                return Flow::GoesOn;
+                return Flow::Continue;
             }
         };
         for (index, line) in text.trim().lines().enumerate() {
@@ -191,10 +191,10 @@ impl Repl<'_, '_> {
         }
         for line in text.trim_end().split_inclusive('\n') {
             let flow = self.line(&format!("{}\n", line.trim_end()), true);
-            if flow != Flow::GoesOn {
+            if flow != Flow::Continue {
                 return flow;
             }
         }
-        Flow::GoesOn
+        Flow::Continue
     }
 }

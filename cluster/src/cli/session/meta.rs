@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::cli::output::Records;
+use crate::cli::output::Expanded;
 
 /// The text of `\?`.
 pub(super) const HELP: &str = "\
@@ -28,7 +28,7 @@ Try: SHOW TABLES; SHOW JOBS; SHOW FUNCTIONS; EXPLAIN SELECT …; SET;
 
 /// A parsed input: SQL or a backslash command.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Meta<'a> {
+pub(crate) enum Input<'a> {
     Sql(&'a str),
     /// A command that stands for a fixed statement.
     List(&'static str),
@@ -41,7 +41,7 @@ pub(crate) enum Meta<'a> {
     /// Redirects results to a file, or back to standard output.
     Output(Option<PathBuf>),
     /// Sets the expanded display mode; `None` toggles it.
-    Records(Option<Records>),
+    Expanded(Option<Expanded>),
     /// Turns timing on or off; `None` toggles it.
     Timing(Option<bool>),
     Help,
@@ -52,10 +52,10 @@ pub(crate) enum Meta<'a> {
 /// Commands that need no backslash.
 const WORDS: [&str; 3] = ["help", "quit", "exit"];
 
-impl<'a> Meta<'a> {
+impl<'a> Input<'a> {
     pub(crate) fn parse(text: &'a str) -> Self {
         let text = text.trim();
-        if !Self::is_one_line(text) {
+        if !Self::is_command(text) {
             return Self::Sql(text);
         }
         let text = text.trim_end_matches(';').trim_end();
@@ -71,10 +71,10 @@ impl<'a> Meta<'a> {
             ("\\i", Some(file)) => Self::Include(path(file)),
             ("\\i", None) => Self::Unknown("\\i requires a file name".into()),
             ("\\o", file) => Self::Output(file.map(path)),
-            ("\\x", None) => Self::Records(None),
-            ("\\x", Some("on")) => Self::Records(Some(Records::On)),
-            ("\\x", Some("off")) => Self::Records(Some(Records::Off)),
-            ("\\x", Some("auto")) => Self::Records(Some(Records::Auto)),
+            ("\\x", None) => Self::Expanded(None),
+            ("\\x", Some("on")) => Self::Expanded(Some(Expanded::On)),
+            ("\\x", Some("off")) => Self::Expanded(Some(Expanded::Off)),
+            ("\\x", Some("auto")) => Self::Expanded(Some(Expanded::Auto)),
             ("\\x", Some(_)) => Self::Unknown("\\x expects on, off or auto".into()),
             ("\\timing", None) => Self::Timing(None),
             ("\\timing", Some("on")) => Self::Timing(Some(true)),
@@ -88,7 +88,7 @@ impl<'a> Meta<'a> {
 
     /// Returns whether a line is a command, which needs no semicolon. No SQL statement begins with
     /// a backslash, a dot, a question mark or one of [`WORDS`].
-    pub(crate) fn is_one_line(text: &str) -> bool {
+    pub(crate) fn is_command(text: &str) -> bool {
         let text = text.trim();
         let word = text.trim_end_matches(';').trim_end();
         text.starts_with(['\\', '.', '?']) || WORDS.iter().any(|it| word.eq_ignore_ascii_case(it))
@@ -112,29 +112,29 @@ mod tests {
 
     #[test]
     fn commands_are_told_from_sql() {
-        let describe = |with_definition| Meta::Describe { name: "flights", with_definition };
-        assert_eq!(Meta::parse(" SELECT 1; "), Meta::Sql("SELECT 1;"));
+        let describe = |with_definition| Input::Describe { name: "flights", with_definition };
+        assert_eq!(Input::parse(" SELECT 1; "), Input::Sql("SELECT 1;"));
         for tables in ["\\d", "\\dt", ".tables", "\\d;"] {
-            assert_eq!(Meta::parse(tables), Meta::List("SHOW TABLES;"));
+            assert_eq!(Input::parse(tables), Input::List("SHOW TABLES;"));
         }
-        assert_eq!(Meta::parse("\\df"), Meta::List("SHOW FUNCTIONS;"));
-        assert_eq!(Meta::parse("\\d flights;"), describe(false));
-        assert_eq!(Meta::parse("\\d+ flights"), describe(true));
-        assert_eq!(Meta::parse("\\i 'a b.sql'"), Meta::Include("a b.sql".into()));
-        assert_eq!(Meta::parse("\\o r.txt"), Meta::Output(Some("r.txt".into())));
-        assert_eq!(Meta::parse("\\o"), Meta::Output(None));
-        assert_eq!(Meta::parse("\\x"), Meta::Records(None));
-        assert_eq!(Meta::parse("\\x auto"), Meta::Records(Some(Records::Auto)));
-        assert_eq!(Meta::parse("\\timing"), Meta::Timing(None));
-        assert_eq!(Meta::parse("\\timing off;"), Meta::Timing(Some(false)));
+        assert_eq!(Input::parse("\\df"), Input::List("SHOW FUNCTIONS;"));
+        assert_eq!(Input::parse("\\d flights;"), describe(false));
+        assert_eq!(Input::parse("\\d+ flights"), describe(true));
+        assert_eq!(Input::parse("\\i 'a b.sql'"), Input::Include("a b.sql".into()));
+        assert_eq!(Input::parse("\\o r.txt"), Input::Output(Some("r.txt".into())));
+        assert_eq!(Input::parse("\\o"), Input::Output(None));
+        assert_eq!(Input::parse("\\x"), Input::Expanded(None));
+        assert_eq!(Input::parse("\\x auto"), Input::Expanded(Some(Expanded::Auto)));
+        assert_eq!(Input::parse("\\timing"), Input::Timing(None));
+        assert_eq!(Input::parse("\\timing off;"), Input::Timing(Some(false)));
         for help in ["\\?", "help", "HELP;", "?"] {
-            assert_eq!(Meta::parse(help), Meta::Help);
+            assert_eq!(Input::parse(help), Input::Help);
         }
         for quit in ["\\q", "quit", "EXIT;", ".exit"] {
-            assert_eq!(Meta::parse(quit), Meta::Quit);
+            assert_eq!(Input::parse(quit), Input::Quit);
         }
         for unknown in ["\\timing maybe", "\\x maybe", "\\i", "\\nothing", ".nothing"] {
-            assert!(matches!(Meta::parse(unknown), Meta::Unknown(_)), "{unknown}");
+            assert!(matches!(Input::parse(unknown), Input::Unknown(_)), "{unknown}");
         }
     }
 
@@ -148,16 +148,16 @@ mod tests {
 
     #[test]
     fn an_unfinished_statement_can_be_left() {
-        assert_eq!(Meta::before_quit("SELECT 1\n  + 2\n \\q\n"), Some("SELECT 1\n  + 2"));
-        assert_eq!(Meta::before_quit("SELECT 1\n\\quit"), None);
-        assert_eq!(Meta::before_quit("\\q"), None);
+        assert_eq!(Input::before_quit("SELECT 1\n  + 2\n \\q\n"), Some("SELECT 1\n  + 2"));
+        assert_eq!(Input::before_quit("SELECT 1\n\\quit"), None);
+        assert_eq!(Input::before_quit("\\q"), None);
     }
 
     #[test]
     fn sql_goes_on_until_its_semicolon_and_commands_do_not() {
         assert!(
-            Meta::is_one_line("\\d t") && Meta::is_one_line("quit") && Meta::is_one_line("help")
+            Input::is_command("\\d t") && Input::is_command("quit") && Input::is_command("help")
         );
-        assert!(!Meta::is_one_line("SELECT") && !Meta::is_one_line("help me"));
+        assert!(!Input::is_command("SELECT") && !Input::is_command("help me"));
     }
 }

@@ -11,36 +11,36 @@ use std::time::Instant;
 
 use rainstorm_proto::client::ExecuteRequest;
 
-pub(crate) use self::meta::Meta;
-pub(crate) use self::names::{Known, Names};
-pub(crate) use self::pending::Pending;
+pub(crate) use self::meta::Input;
+pub(crate) use self::names::{KnownNames, NameCache};
+pub(crate) use self::pending::StatementBuffer;
 use self::recovery::SavedSession;
 use super::args::Sql;
-use super::connect::{Reached, reach_or_start};
+use super::connect::{ClusterClient, connect_or_start};
 use super::context::Context;
 use super::error::{CliError, Result};
-use super::execute::{Outcome, Screen, execute};
-use super::input_buffer::TypeAhead;
-use super::output::{Out, Records};
-use super::request::{go_on, session_request};
-use super::stderr::complain;
+use super::execute::{Outcome, ResultView, execute};
+use super::input_buffer::InputBuffer;
+use super::output::{Destination, Expanded};
+use super::request::{resume_command, session_request};
+use super::stderr::write_stderr;
 
 /// A session on a cluster. Its methods block, so they must not be called on a runtime thread.
 pub(crate) struct Session<'a> {
     sql: Sql,
     context: &'a Context,
-    reached: Reached,
+    connection: ClusterClient,
     /// The template of every request.
     request: ExecuteRequest,
     saved: SavedSession,
     timing: bool,
-    records: Records,
+    records: Expanded,
     /// The destination of results.
-    out: Out,
+    out: Destination,
     /// Whether messages such as `CREATE TABLE` are shown.
     verbose: bool,
     /// Keys typed while statements run; `None` if the session is not interactive.
-    keys: Option<TypeAhead>,
+    keys: Option<InputBuffer>,
 }
 
 /// The result of handling one input.
@@ -62,13 +62,13 @@ impl<'a> Session<'a> {
         let request = session_request(&sql)?;
         // Without -c, standard input carries the statements, so queries cannot read it.
         let standard_input = !sql.texts.is_empty();
-        let reached = reach_or_start(&sql.target, standard_input, context);
-        let reached = context.runtime.block_on(reached)?;
-        let (records, out) = (Records::Auto, Out::default());
+        let connection = connect_or_start(&sql.target, standard_input, context);
+        let connection = context.runtime.block_on(connection)?;
+        let (records, out) = (Expanded::Auto, Destination::default());
         Ok(Self {
             sql,
             context,
-            reached,
+            connection,
             saved: SavedSession::new(request.session.clone()),
             request,
             timing: false,
@@ -81,43 +81,43 @@ impl<'a> Session<'a> {
 
     /// Starts buffering the keys that are typed while statements run.
     pub(crate) fn listen(&mut self) {
-        self.keys = Some(TypeAhead::new(self.context.interrupt.clone()));
+        self.keys = Some(InputBuffer::new(self.context.interrupt.clone()));
     }
 
     /// Returns the buffered keys, if the session is interactive.
-    pub(crate) fn keys(&mut self) -> Option<&mut TypeAhead> {
+    pub(crate) fn keys(&mut self) -> Option<&mut InputBuffer> {
         self.keys.as_mut()
     }
 
     /// Handles a command, or runs statements.
     pub(crate) fn handle(&mut self, text: &str) -> Handled {
-        let done = match Meta::parse(text) {
-            Meta::Sql("") => Outcome::Finished,
-            Meta::Sql(_) => self.execute(text.trim_end(), "<sql>", None),
-            Meta::List(statement) => self.execute(statement, "<sql>", None),
-            Meta::Describe { name, with_definition } => self.describe(name, with_definition),
-            Meta::Include(file) => self.include(&file),
-            Meta::Output(file) => self.redirect(file.as_deref()),
-            Meta::Records(records) => self.show_records(records),
-            Meta::Timing(on) => {
+        let done = match Input::parse(text) {
+            Input::Sql("") => Outcome::Finished,
+            Input::Sql(_) => self.execute(text.trim_end(), "<sql>", None),
+            Input::List(statement) => self.execute(statement, "<sql>", None),
+            Input::Describe { name, with_definition } => self.describe(name, with_definition),
+            Input::Include(file) => self.include(&file),
+            Input::Output(file) => self.redirect(file.as_deref()),
+            Input::Expanded(records) => self.show_records(records),
+            Input::Timing(on) => {
                 self.timing = on.unwrap_or(!self.timing);
-                complain(if self.timing { "timing is on\n" } else { "timing is off\n" });
+                write_stderr(if self.timing { "timing is on\n" } else { "timing is off\n" });
                 Outcome::Finished
             }
-            Meta::Edit if self.keys.is_some() => return Handled::Edit,
-            Meta::Edit => {
-                complain("error: \\e is only available at the interactive prompt\n");
+            Input::Edit if self.keys.is_some() => return Handled::Edit,
+            Input::Edit => {
+                write_stderr("error: \\e is only available at the interactive prompt\n");
                 Outcome::Failed
             }
-            Meta::Help => {
-                complain(meta::HELP);
+            Input::Help => {
+                write_stderr(meta::HELP);
                 Outcome::Finished
             }
-            Meta::Unknown(message) => {
-                complain(&format!("error: {message}; type \\? for help\n"));
+            Input::Unknown(message) => {
+                write_stderr(&format!("error: {message}; type \\? for help\n"));
                 Outcome::Failed
             }
-            Meta::Quit => return Handled::Quit,
+            Input::Quit => return Handled::Quit,
         };
         Handled::Done(done)
     }
@@ -136,19 +136,19 @@ impl<'a> Session<'a> {
             Ok(()) => Outcome::Finished,
             Err(error) => {
                 let file = file.unwrap_or(Path::new("")).display();
-                complain(&format!("error: cannot write {file}: {error}\n"));
+                write_stderr(&format!("error: cannot write {file}: {error}\n"));
                 Outcome::Failed
             }
         }
     }
 
-    fn show_records(&mut self, records: Option<Records>) -> Outcome {
-        let toggled = if self.records == Records::On { Records::Auto } else { Records::On };
+    fn show_records(&mut self, records: Option<Expanded>) -> Outcome {
+        let toggled = if self.records == Expanded::On { Expanded::Auto } else { Expanded::On };
         self.records = records.unwrap_or(toggled);
-        complain(match self.records {
-            Records::On => "expanded display is on\n",
-            Records::Off => "expanded display is off\n",
-            Records::Auto => "expanded display is used automatically\n",
+        write_stderr(match self.records {
+            Expanded::On => "expanded display is on\n",
+            Expanded::Off => "expanded display is off\n",
+            Expanded::Auto => "expanded display is used automatically\n",
         });
         Outcome::Finished
     }
@@ -161,7 +161,7 @@ impl<'a> Session<'a> {
                 self.execute(&text, &file.display().to_string(), directory)
             }
             Err(error) => {
-                complain(&format!("error: cannot read {}: {error}\n", file.display()));
+                write_stderr(&format!("error: cannot read {}: {error}\n", file.display()));
                 Outcome::Failed
             }
         }
@@ -169,7 +169,8 @@ impl<'a> Session<'a> {
 
     fn execute(&mut self, text: &str, name: &str, directory: Option<PathBuf>) -> Outcome {
         let mut operation = self.context.interrupt.begin();
-        let resume = operation.or_interrupted(self.saved.resume(&mut self.reached, self.context));
+        let resume =
+            operation.or_interrupted(self.saved.resume(&mut self.connection, self.context));
         match wait(self.context, &mut self.keys, resume) {
             Ok(()) => {}
             Err(CliError::Interrupted) => return Outcome::Cancelled,
@@ -182,23 +183,24 @@ impl<'a> Session<'a> {
         if let Some(directory) = directory {
             request.base_directory = directory.display().to_string();
         }
-        let mut screen = Screen::new(self.sql.format, name, self.verbose)
+        let mut view = ResultView::new(self.sql.format, name, self.verbose)
             .with(std::mem::take(&mut self.out), self.records);
         let again = if self.sql.texts.is_empty() { ", and the same statements" } else { "" };
-        screen.go_on_with(go_on(std::env::args()) + again);
+        view.set_resume_command(resume_command(std::env::args()) + again);
         let started = Instant::now();
-        let work = execute(&mut self.reached, request, &mut screen, &self.context.interrupt);
+        let work = execute(&mut self.connection, request, &mut view, &self.context.interrupt);
         let outcome = wait(self.context, &mut self.keys, work);
-        self.out = screen.into_out();
+        self.out = view.into_destination();
         if self.timing {
-            complain(&format!("time: {:.1} ms\n", started.elapsed().as_secs_f64() * 1000.0));
+            write_stderr(&format!("time: {:.1} ms\n", started.elapsed().as_secs_f64() * 1000.0));
         }
-        let answered = wait(self.context, &mut self.keys, self.saved.save(&mut self.reached, text));
+        let answered =
+            wait(self.context, &mut self.keys, self.saved.save(&mut self.connection, text));
         if answered {
             // Settings of the command line are part of the session now, and hold until SET changes them.
             self.request.settings.clear();
         } else if outcome == Outcome::Failed {
-            complain("note: the statement is not retried; it may have taken effect\n");
+            write_stderr("note: the statement is not retried; it may have taken effect\n");
         }
         outcome
     }
@@ -209,10 +211,10 @@ impl<'a> Session<'a> {
     }
 
     /// Fetches the names for tab completion.
-    pub(crate) fn refresh(&mut self, names: &Names) {
+    pub(crate) fn refresh(&mut self, names: &NameCache) {
         let request = self.request_of("SHOW TABLES;");
         let mut operation = self.context.interrupt.begin();
-        let client = &mut self.reached.client;
+        let client = &mut self.connection.client;
         let refresh = async {
             names.refresh(client, request).await;
             Ok(())
@@ -223,13 +225,13 @@ impl<'a> Session<'a> {
 
     /// Closes the session, and stops the cluster if it is in this process.
     pub(crate) fn close(mut self) {
-        self.context.runtime.block_on(self.saved.close(&mut self.reached));
-        self.context.runtime.block_on(self.reached.close());
+        self.context.runtime.block_on(self.saved.close(&mut self.connection));
+        self.context.runtime.block_on(self.connection.close());
     }
 }
 
 /// Blocks on `work`, and buffers the keys that are typed meanwhile.
-fn wait<T>(context: &Context, keys: &mut Option<TypeAhead>, work: impl Future<Output = T>) -> T {
+fn wait<T>(context: &Context, keys: &mut Option<InputBuffer>, work: impl Future<Output = T>) -> T {
     match keys {
         Some(keys) => context.runtime.block_on(keys.during(work)),
         None => context.runtime.block_on(work),

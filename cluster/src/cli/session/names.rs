@@ -16,11 +16,11 @@ const TABLES_MAX: usize = 200;
 
 /// A shared handle to the cached names. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Names(Arc<Mutex<Known>>);
+pub(crate) struct NameCache(Arc<Mutex<KnownNames>>);
 
 /// The names that the leader last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct KnownNames {
     /// Tables and views, each with its columns.
     pub(crate) tables: BTreeMap<String, Vec<String>>,
     pub(crate) functions: Vec<String>,
@@ -29,8 +29,8 @@ pub(crate) struct Known {
     stale: bool,
 }
 
-impl Names {
-    pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
+impl NameCache {
+    pub(crate) fn known(&self) -> MutexGuard<'_, KnownNames> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -55,7 +55,7 @@ impl Names {
         if !is_first && !before.stale && before.tables.keys().eq(&tables) {
             return;
         }
-        let mut known = Known::default();
+        let mut known = KnownNames::default();
         for (index, table) in tables.into_iter().enumerate() {
             let describe = format!("DESCRIBE `{}`;", table.replace('`', "``"));
             let columns =
@@ -74,7 +74,7 @@ impl Names {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
         let tables = tables.iter().map(|(name, columns)| ((*name).to_owned(), owned(columns)));
         let (functions, settings) = (owned(functions), owned(settings));
-        let known = Known { tables: tables.collect(), functions, settings, stale: false };
+        let known = KnownNames { tables: tables.collect(), functions, settings, stale: false };
         Self(Arc::new(Mutex::new(known)))
     }
 }

@@ -2,20 +2,20 @@
 
 use rainstorm_planner::Planner;
 
-use super::Meta;
+use super::Input;
 
 /// The lines since the last complete statement.
 #[derive(Debug, Default)]
-pub(crate) struct Pending {
+pub(crate) struct StatementBuffer {
     text: String,
     /// Whether the text is padded with a newline for each earlier line, so that errors report line
     /// numbers of the whole input.
     counts_lines: bool,
 }
 
-impl Pending {
+impl StatementBuffer {
     /// Creates a buffer that preserves the line numbers of its input.
-    pub(crate) fn of_input() -> Self {
+    pub(crate) fn with_line_numbers() -> Self {
         Self { text: String::new(), counts_lines: true }
     }
 
@@ -26,7 +26,7 @@ impl Pending {
 
     /// Adds a line. Returns the buffered text if the line completes it.
     pub(crate) fn push(&mut self, line: &str) -> Option<String> {
-        let command = self.is_empty() && Meta::is_one_line(line);
+        let command = self.is_empty() && Input::is_command(line);
         self.text.push_str(line);
         if command || (line.contains(';') && Planner::is_complete(&self.text)) {
             return self.take();
@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     fn statements_are_taken_once_they_are_complete() {
-        let mut pending = Pending::of_input();
+        let mut pending = StatementBuffer::with_line_numbers();
         assert_eq!(pending.push("SELECT 1,\n"), None);
         assert_eq!(pending.push("';';\n").as_deref(), Some("SELECT 1,\n';';\n"));
         assert_eq!(pending.push("\\d t\n").as_deref(), Some("\n\n\\d t\n"));
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn statements_of_the_prompt_count_their_own_lines() {
-        let mut pending = Pending::default();
+        let mut pending = StatementBuffer::default();
         assert_eq!(pending.push("SELECT 1;\n").as_deref(), Some("SELECT 1;\n"));
         assert!(pending.is_empty());
         assert_eq!(pending.push("SELECT 2;\n").as_deref(), Some("SELECT 2;\n"));

@@ -13,10 +13,10 @@ use rainstorm_proto::session::{
 use tokio::time::timeout;
 use tonic::Code;
 
-use crate::cli::connect::Reached;
+use crate::cli::connect::ClusterClient;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// How long the leader may take to answer before another one is looked for.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -46,10 +46,14 @@ impl SavedSession {
     ///
     /// # Errors
     /// If no leader answers in time, or a part of the session is lost.
-    pub(super) async fn resume(&mut self, reached: &mut Reached, context: &Context) -> Result<()> {
-        let reply = match self.open(reached).await {
+    pub(super) async fn resume(
+        &mut self,
+        connection: &mut ClusterClient,
+        context: &Context,
+    ) -> Result<()> {
+        let reply = match self.open(connection).await {
             Some(reply) => reply,
-            None => self.reconnect(reached, context).await?,
+            None => self.reconnect(connection, context).await?,
         };
         if !reply.created {
             return Ok(());
@@ -68,9 +72,9 @@ impl SavedSession {
     }
 
     /// Returns `None` if the master does not answer or does not lead.
-    async fn open(&self, reached: &mut Reached) -> Option<OpenSessionReply> {
+    async fn open(&self, connection: &mut ClusterClient) -> Option<OpenSessionReply> {
         let request = OpenSessionRequest { session: self.name.clone(), state: self.state.clone() };
-        match timeout(ANSWER_TIMEOUT, reached.sessions.open_session(request)).await.ok()? {
+        match timeout(ANSWER_TIMEOUT, connection.sessions.open_session(request)).await.ok()? {
             Ok(reply) => Some(reply.into_inner()),
             // An older master keeps sessions by itself.
             Err(status) if status.code() == Code::Unimplemented => {
@@ -82,16 +86,16 @@ impl SavedSession {
 
     async fn reconnect(
         &self,
-        reached: &mut Reached,
+        connection: &mut ClusterClient,
         context: &Context,
     ) -> Result<OpenSessionReply> {
-        let lost = reached.address.clone();
-        complain(&format!("note: lost the master at {lost}; reconnecting\n"));
+        let lost = connection.address.clone();
+        write_stderr(&format!("note: lost the master at {lost}; reconnecting\n"));
         let mut causes = Vec::new();
         let attempts = async {
             loop {
-                match reached.reconnect(context).await {
-                    Ok(()) => match self.open(reached).await {
+                match connection.reconnect(context).await {
+                    Ok(()) => match self.open(connection).await {
                         Some(reply) => return reply,
                         None => causes.clear(),
                     },
@@ -108,18 +112,18 @@ impl SavedSession {
             );
             return Err(CliError::Failed { message, causes });
         };
-        complain(&format!("note: reconnected to the master at {}\n", reached.address));
+        write_stderr(&format!("note: reconnected to the master at {}\n", connection.address));
         Ok(reply)
     }
 
     /// Saves the session after `statement` was sent. Returns whether the leader answered.
-    pub(super) async fn save(&mut self, reached: &mut Reached, statement: &str) -> bool {
+    pub(super) async fn save(&mut self, connection: &mut ClusterClient, statement: &str) -> bool {
         let lowercase = statement.to_lowercase();
         if CHANGING_WORDS.iter().any(|word| lowercase.contains(word)) {
             self.unsaved.push(statement.to_owned());
         }
         let request = GetSessionRequest { session: self.name.clone() };
-        match timeout(ANSWER_TIMEOUT, reached.sessions.get_session(request)).await {
+        match timeout(ANSWER_TIMEOUT, connection.sessions.get_session(request)).await {
             Ok(Ok(state)) => self.state = Some(state.into_inner()),
             Ok(Err(status)) if status.code() == Code::Unimplemented => {}
             _ => return false,
@@ -129,8 +133,8 @@ impl SavedSession {
     }
 
     /// Frees the session on the leader. If that fails, the leader evicts it eventually.
-    pub(super) async fn close(self, reached: &mut Reached) {
+    pub(super) async fn close(self, connection: &mut ClusterClient) {
         let request = CloseSessionRequest { session: self.name };
-        let _ = timeout(CLOSE_TIMEOUT, reached.sessions.close_session(request)).await;
+        let _ = timeout(CLOSE_TIMEOUT, connection.sessions.close_session(request)).await;
     }
 }

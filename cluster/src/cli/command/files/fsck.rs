@@ -8,18 +8,18 @@ use rainstorm_proto::chunks::HeldChunk;
 use rainstorm_sdfs::RemoteStore;
 
 use crate::cli::args::FsTarget;
-use crate::cli::command::ring::{Known, whole};
+use crate::cli::command::ring::{RingView, intact_chunks};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
-use crate::cli::progress::Meter;
+use crate::cli::progress::TransferProgress;
 
 /// The number of chunks verified in one round.
 const CHUNKS_TOGETHER: usize = 256;
 
 /// The results of a check.
 #[derive(Debug, Default)]
-struct Found {
+struct Report {
     /// The chunks of each file that is not stored inline on the masters.
     files: BTreeMap<String, Vec<HeldChunk>>,
     /// The number of intact replicas of each chunk.
@@ -36,35 +36,36 @@ pub(super) async fn check(
     target: &FsTarget,
     context: &Context,
 ) -> Result<()> {
-    let mut known = Known::of(&target.into(), context).await?;
-    let mut found = Found::default();
+    let mut view = RingView::of(&target.into(), context).await?;
+    let mut report = Report::default();
     let (files, _) = store.list_at_index(path).await?;
     for file in files.into_iter().filter(|file| file.chunks > 0) {
-        let chunks = known.chunks_of(&file.path).await?;
-        found.files.insert(file.path, chunks);
+        let chunks = view.chunks_of(&file.path).await?;
+        report.files.insert(file.path, chunks);
     }
     let chunks: BTreeMap<Bytes, HeldChunk> =
-        found.files.values().flatten().map(|chunk| (chunk.hash.clone(), chunk.clone())).collect();
+        report.files.values().flatten().map(|chunk| (chunk.hash.clone(), chunk.clone())).collect();
     let chunks: Vec<HeldChunk> = chunks.into_values().collect();
     let bytes = |chunks: &[HeldChunk]| chunks.iter().map(|it| u64::from(it.length)).sum::<u64>();
-    let mut meter = Meter::new(format!("/{path}"), Some(bytes(&chunks)));
+    let mut meter = TransferProgress::new(format!("/{path}"), Some(bytes(&chunks)));
     for some in chunks.chunks(CHUNKS_TOGETHER) {
-        let whole = whole(&known, some).await;
+        let intact_chunks = intact_chunks(&view, some).await;
         meter.add(bytes(some));
-        let copies = |hash: &Bytes| whole.values().filter(|hashes| hashes.contains(hash)).count();
-        found.copies.extend(some.iter().map(|chunk| (chunk.hash.clone(), copies(&chunk.hash))));
+        let copies =
+            |hash: &Bytes| intact_chunks.values().filter(|hashes| hashes.contains(hash)).count();
+        report.copies.extend(some.iter().map(|chunk| (chunk.hash.clone(), copies(&chunk.hash))));
     }
     drop(meter);
-    let wanted = known.copies();
-    let few = found.copies.values().filter(|copies| **copies < wanted).count();
+    let wanted = view.copies();
+    let few = report.copies.values().filter(|copies| **copies < wanted).count();
     let text = format!(
         "{} files in {} chunks, of which {few} are on fewer than {wanted} nodes\n",
-        found.files.len(),
-        found.copies.len(),
+        report.files.len(),
+        report.copies.len(),
     );
     write_results(text.as_bytes())?;
-    let is_lost = |chunk: &HeldChunk| found.copies.get(&chunk.hash) == Some(&0);
-    let lost: BTreeSet<&String> = found
+    let is_lost = |chunk: &HeldChunk| report.copies.get(&chunk.hash) == Some(&0);
+    let lost: BTreeSet<&String> = report
         .files
         .iter()
         .filter(|(_, all)| all.iter().any(is_lost))

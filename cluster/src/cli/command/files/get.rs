@@ -12,7 +12,7 @@ use super::each;
 use super::partial::Partial;
 use super::transfer::{Transfer, distinct, files_of};
 use crate::cli::error::{CliError, Result};
-use crate::cli::progress::Meter;
+use crate::cli::progress::TransferProgress;
 
 /// Downloads `paths` to `local`, or into it if it is a directory. The default is the current
 /// directory. All checks precede the first download.
@@ -88,7 +88,7 @@ async fn get_file(store: &dyn ObjectStore, path: &Path, target: &LocalPath) -> R
 
 async fn copy(result: GetResult, mut write: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
     let bytes = result.range.end - result.range.start;
-    let mut meter = Meter::new(format!("/{}", result.meta.location), Some(bytes));
+    let mut meter = TransferProgress::new(format!("/{}", result.meta.location), Some(bytes));
     let mut pieces = result.into_stream();
     while let Some(piece) = pieces.try_next().await? {
         write(&piece)?;

@@ -34,7 +34,7 @@ use self::put::put;
 use self::relocate::relocate;
 use self::remove::remove_all;
 use self::sizes::sizes;
-use super::ring::{CACHES, DISKS, figures, locate};
+use super::ring::{CACHES, DISKS, locate, statistics};
 use crate::cli::args::{Fs, FsCommand, FsTarget};
 use crate::cli::connect::{not_running, owner, route};
 use crate::cli::context::Context;
@@ -55,31 +55,31 @@ pub(crate) async fn files(fs: Fs, context: &Context) -> Result<()> {
 /// A handle to a cluster's files.
 pub(crate) enum Files {
     /// The files of a running cluster.
-    Served(RemoteStore),
+    Online(RemoteStore),
     /// The files in a data directory, which this process has locked.
-    AtRest(SdfsStore, DataDirectory),
+    Offline(SdfsStore, DataDirectory),
 }
 
 impl Files {
     pub(crate) fn store(&self) -> Arc<dyn ObjectStore> {
         match self {
-            Self::Served(store) => Arc::new(store.clone()),
-            Self::AtRest(store, _) => Arc::new(store.clone()),
+            Self::Online(store) => Arc::new(store.clone()),
+            Self::Offline(store, _) => Arc::new(store.clone()),
         }
     }
 
     /// Returns the store for an operation that needs a running cluster.
-    fn served(&self) -> Result<&RemoteStore> {
+    fn online(&self) -> Result<&RemoteStore> {
         match self {
-            Self::Served(store) => Ok(store),
-            Self::AtRest(_, directory) => Err(not_running(directory.path())),
+            Self::Online(store) => Ok(store),
+            Self::Offline(_, directory) => Err(not_running(directory.path())),
         }
     }
 
     async fn append(&self, path: &Path, data: Bytes) -> Result<()> {
         match self {
-            Self::Served(store) => Ok(store.append(path, data).await?),
-            Self::AtRest(store, _) => Ok(store.append(path, data).await?),
+            Self::Online(store) => Ok(store.append(path, data).await?),
+            Self::Offline(store, _) => Ok(store.append(path, data).await?),
         }
     }
 }
@@ -105,7 +105,7 @@ pub(super) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
             target.data.display()
         )));
     }
-    at_rest(&target.data).await?.ok_or_else(|| {
+    open_offline(&target.data).await?.ok_or_else(|| {
         CliError::new(format!(
             "{} belongs to a cluster of several nodes and cannot be read offline: start the masters \
              and use --master HOST:PORT; if a quorum is lost, see `rainstorm masters recover`",
@@ -116,7 +116,7 @@ pub(super) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
 
 /// Opens the files in a data directory that no process holds. Returns `None` unless it belongs to a
 /// cluster's only master.
-pub(crate) async fn at_rest(data: &LocalPath) -> Result<Option<Files>> {
+pub(crate) async fn open_offline(data: &LocalPath) -> Result<Option<Files>> {
     let directory = DataDirectory::open_files(data)?;
     let config = Config::of(&directory, Arc::new(SystemClock));
     if directory.identity().cluster_id.is_some() && !StoredLog::exists(&config) {
@@ -126,23 +126,23 @@ pub(crate) async fn at_rest(data: &LocalPath) -> Result<Option<Files>> {
     if !log.is_only_of(config.node) {
         return Ok(None);
     }
-    Ok(Some(Files::AtRest(SdfsStore::new(Sdfs::start(config, log).await?), directory)))
+    Ok(Some(Files::Offline(SdfsStore::new(Sdfs::start(config, log).await?), directory)))
 }
 
 async fn remote(address: &str, context: &Context) -> Result<Files> {
-    Ok(Files::Served(RemoteStore::new(route(address, context).await?)))
+    Ok(Files::Online(RemoteStore::new(route(address, context).await?)))
 }
 
 async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Result<()> {
     let store = &*files.store();
     match command {
         FsCommand::Locate { path } => locate(parse(&path)?.as_ref(), &target, context).await,
-        FsCommand::Fsck { path } => check(files.served()?, &parse(&path)?, &target, context).await,
+        FsCommand::Fsck { path } => check(files.online()?, &parse(&path)?, &target, context).await,
         FsCommand::Append { local, path, force } => {
             append::append(files, &local, &parse(&path)?, force).await
         }
         FsCommand::Tail { path, lines, follow: true } => {
-            tail::follow(files.served()?, &parse(&path)?, lines).await
+            tail::follow(files.online()?, &parse(&path)?, lines).await
         }
         FsCommand::Tail { path, lines, follow: false } => {
             tail::tail(store, &parse(&path)?, lines).await.map(drop)
@@ -154,7 +154,7 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
             each(&paths, async |path| list(store, path, recursive).await).await
         }
         FsCommand::Put { locals, path, recursive, create, force } => {
-            put(store, &locals, &path, put::How { recursive, create, force }).await
+            put(store, &locals, &path, put::Options { recursive, create, force }).await
         }
         FsCommand::Get { paths, recursive } => match paths.as_slice() {
             [paths @ .., last] if !paths.is_empty() => {
@@ -172,15 +172,15 @@ async fn run(files: &Files, Fs { command, target }: Fs, context: &Context) -> Re
         }
         FsCommand::Cp { paths, to, recursive, force } => {
             let paths = expand_all(store, &paths).await?;
-            relocate(store, &paths, &to, relocate::How::Copy { recursive }, force).await
+            relocate(store, &paths, &to, relocate::Mode::Copy { recursive }, force).await
         }
         FsCommand::Mv { paths, to, force } => {
-            relocate(store, &expand_all(store, &paths).await?, &to, relocate::How::Move, force)
+            relocate(store, &expand_all(store, &paths).await?, &to, relocate::Mode::Move, force)
                 .await
         }
         FsCommand::Tree { path } => tree::tree(store, &parse(&path)?).await,
-        FsCommand::Df { format } => figures(DISKS, format, &target, context).await,
-        FsCommand::Cache { format } => figures(CACHES, format, &target, context).await,
+        FsCommand::Df { format } => statistics(DISKS, format, &target, context).await,
+        FsCommand::Cache { format } => statistics(CACHES, format, &target, context).await,
         FsCommand::Du { path } => sizes(store, &parse(&path)?).await,
         FsCommand::Rm { paths, recursive, force } => {
             remove_all(store, &paths, recursive, force).await
@@ -290,7 +290,7 @@ mod tests {
     use object_store::memory::InMemory;
 
     use super::paths::parse;
-    use super::put::How;
+    use super::put::Options;
     use super::*;
 
     const PART_BYTES: usize = 4 << 20;
@@ -308,14 +308,16 @@ mod tests {
             let bytes: Vec<u8> = (0..size).map(|at| (at / 7) as u8).collect();
             std::fs::write(&local, &bytes).unwrap();
             for create in [false, true] {
-                let how = How { create, ..How::default() };
+                let how = Options { create, ..Options::default() };
                 put(&store, from_ref(&local), &format!("/to/{create}/{size}/"), how).await.unwrap();
                 let to = format!("to/{create}/{size}/local");
                 let back = directory.path().join("back");
                 get(&store, &path(&to), Some(&back), false).await.unwrap();
                 assert_eq!(std::fs::read(&back).unwrap(), bytes, "{size} bytes");
                 assert!(
-                    put(&store, from_ref(&local), &to, How { create: true, ..how }).await.is_err()
+                    put(&store, from_ref(&local), &to, Options { create: true, ..how })
+                        .await
+                        .is_err()
                 );
             }
         }
@@ -350,13 +352,13 @@ mod tests {
         for path in ["d/1", "d/e/2", "f"] {
             store.put(&Path::from(path), path.to_owned().into()).await.unwrap();
         }
-        let copy = |recursive| relocate::How::Copy { recursive };
+        let copy = |recursive| relocate::Mode::Copy { recursive };
         relocate(&store, &path("/f"), "/g", copy(false), false).await.unwrap();
         assert!(relocate(&store, &path("/d"), "/new", copy(false), false).await.is_err());
         relocate(&store, &path("/d"), "/new", copy(true), false).await.unwrap();
         let both = [path("/f"), path("/new")].concat();
-        relocate(&store, &both, "/d", relocate::How::Move, false).await.unwrap();
-        assert!(relocate(&store, &path("/d"), "/d/d", relocate::How::Move, false).await.is_err());
+        relocate(&store, &both, "/d", relocate::Mode::Move, false).await.unwrap();
+        assert!(relocate(&store, &path("/d"), "/d/d", relocate::Mode::Move, false).await.is_err());
         let listed = store.list(None).map_ok(|meta| meta.location.to_string());
         let mut listed = listed.try_collect::<Vec<_>>().await.unwrap();
         listed.sort();
@@ -373,8 +375,8 @@ mod tests {
             std::fs::write(here.join(name), name).unwrap();
         }
         let locals = [here.join("d"), here.join("g")];
-        assert!(put(&store, &locals, "/to", How::default()).await.is_err());
-        let how = How { recursive: true, ..How::default() };
+        assert!(put(&store, &locals, "/to", Options::default()).await.is_err());
+        let how = Options { recursive: true, ..Options::default() };
         put(&store, &locals, "/to", how).await.unwrap();
         put(&store, &locals[..1], "/as", how).await.unwrap();
         let listed = store.list(None).map_ok(|meta| meta.location.to_string());

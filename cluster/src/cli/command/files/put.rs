@@ -15,7 +15,7 @@ use super::guard::check_writes;
 use super::paths::{check_places, child, is_directory, parse};
 use super::transfer::{Transfer, distinct, needs_recursion};
 use crate::cli::error::{CliError, Result};
-use crate::cli::progress::Meter;
+use crate::cli::progress::TransferProgress;
 
 /// The name that stands for standard input.
 const STDIN: &str = "-";
@@ -26,7 +26,7 @@ const PARTS_AHEAD: usize = 4;
 
 /// The flags of `fs put`.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct How {
+pub(super) struct Options {
     /// Whether directories are copied.
     pub(super) recursive: bool,
     /// Whether a file that exists is an error.
@@ -41,7 +41,7 @@ pub(super) async fn put(
     store: &dyn ObjectStore,
     locals: &[PathBuf],
     text: &str,
-    how: How,
+    options: Options,
 ) -> Result<()> {
     let path = parse(text)?;
     let into = locals.len() > 1 || text.ends_with('/') || is_directory(store, &path).await?;
@@ -61,30 +61,30 @@ pub(super) async fn put(
                 return Err(CliError::new(text));
             }
         };
-        transfers.extend(plan(local, target, how)?);
+        transfers.extend(plan(local, target, options)?);
     }
     let transfers = distinct(transfers)?;
     let targets: Vec<&Path> = transfers.iter().map(|transfer| &transfer.target).collect();
-    if !how.force {
+    if !options.force {
         check_writes(store, &targets).await?;
     }
     check_places(store, &targets).await?;
     each(&transfers, async |Transfer { source, target }| {
         if source == LocalPath::new(STDIN) {
-            return upload(store, target, tokio::io::stdin(), None, how.create).await;
+            return upload(store, target, tokio::io::stdin(), None, options.create).await;
         }
-        put_file(store, source, target, how).await
+        put_file(store, source, target, options).await
     })
     .await
 }
 
 /// Returns the transfers that bring one local file or directory to `target`.
-fn plan(local: &LocalPath, target: Path, how: How) -> Result<Vec<Transfer<PathBuf, Path>>> {
+fn plan(local: &LocalPath, target: Path, options: Options) -> Result<Vec<Transfer<PathBuf, Path>>> {
     let read = |error| CliError::io(format!("cannot read {}", local.display()), error);
     if local == LocalPath::new(STDIN) || !local.metadata().map_err(read)?.is_dir() {
         return Ok(vec![Transfer { source: local.to_owned(), target }]);
     }
-    if !how.recursive {
+    if !options.recursive {
         return Err(needs_recursion(local));
     }
     let transfer = |below: PathBuf| {
@@ -95,11 +95,16 @@ fn plan(local: &LocalPath, target: Path, how: How) -> Result<Vec<Transfer<PathBu
     files_under(local)?.into_iter().map(transfer).collect()
 }
 
-async fn put_file(store: &dyn ObjectStore, local: &LocalPath, path: &Path, how: How) -> Result<()> {
+async fn put_file(
+    store: &dyn ObjectStore,
+    local: &LocalPath,
+    path: &Path,
+    options: Options,
+) -> Result<()> {
     let read = |error| CliError::io(format!("cannot read {}", local.display()), error);
     let file = tokio::fs::File::open(local).await.map_err(read)?;
     let size = file.metadata().await.map_err(read)?.len();
-    upload(store, path, file, Some(size), how.create).await
+    upload(store, path, file, Some(size), options.create).await
 }
 
 /// Returns the files in a local directory and below, relative to it, in the order of their names.
@@ -140,7 +145,7 @@ async fn upload(
     // A multipart upload cannot be conditional, but a rename can.
     let aside = create.then(|| Path::from_iter([UPLOADS, &unique_id().to_string()]));
     let mut target = store.put_multipart(aside.as_ref().unwrap_or(path)).await?;
-    let meter = Meter::new(format!("/{path}"), size);
+    let meter = TransferProgress::new(format!("/{path}"), size);
     if let Err(error) = upload_parts(&mut *target, first, input, meter).await {
         // If the abort fails, garbage collection removes the uploaded parts.
         let _ = target.abort().await;
@@ -160,7 +165,7 @@ async fn upload_parts(
     target: &mut dyn MultipartUpload,
     first: Vec<u8>,
     input: impl AsyncRead + Unpin,
-    mut meter: Meter,
+    mut meter: TransferProgress,
 ) -> Result<()> {
     let rest = stream::try_unfold(input, |mut input| async {
         let part = read_part(&mut input).await?;

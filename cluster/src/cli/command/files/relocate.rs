@@ -14,7 +14,7 @@ use crate::cli::error::{CliError, Result};
 
 /// Whether files are copied or moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum How {
+pub(super) enum Mode {
     Copy {
         /// Whether directories are copied.
         recursive: bool,
@@ -28,7 +28,7 @@ pub(super) async fn relocate(
     store: &dyn ObjectStore,
     paths: &[Path],
     text: &str,
-    how: How,
+    mode: Mode,
     force: bool,
 ) -> Result<()> {
     let target = parse(text)?;
@@ -39,18 +39,18 @@ pub(super) async fn relocate(
             Some(name) if into => child(&target, name)?,
             _ => target.clone(),
         };
-        transfers.extend(plan(store, path, &target, how, force).await?);
+        transfers.extend(plan(store, path, &target, mode, force).await?);
     }
     let transfers = distinct(transfers)?;
-    check_overlap(&transfers, how)?;
+    check_overlap(&transfers, mode)?;
     let targets: Vec<&Path> = transfers.iter().map(|transfer| &transfer.target).collect();
     if !force {
         check_writes(store, &targets).await?;
     }
     check_places(store, &targets).await?;
-    each(&transfers, async |Transfer { source, target }| match how {
-        How::Copy { .. } => Ok(store.copy(source, target).await?),
-        How::Move => Ok(store.rename(source, target).await?),
+    each(&transfers, async |Transfer { source, target }| match mode {
+        Mode::Copy { .. } => Ok(store.copy(source, target).await?),
+        Mode::Move => Ok(store.rename(source, target).await?),
     })
     .await
 }
@@ -60,17 +60,17 @@ async fn plan(
     store: &dyn ObjectStore,
     path: &Path,
     target: &Path,
-    how: How,
+    mode: Mode,
     force: bool,
 ) -> Result<Vec<Transfer<Path, Path>>> {
     if target.prefix_matches(path) {
         return Err(CliError::new(format!("cannot copy or move /{path} into itself, /{target}")));
     }
-    let is_guarded = how == How::Move && !force;
+    let is_guarded = mode == Mode::Move && !force;
     if is_guarded {
         check_removal(store, path, "move").await?;
     }
-    let recursive = how != How::Copy { recursive: false };
+    let recursive = mode != Mode::Copy { recursive: false };
     let missing = || format!("no such file or directory: /{path}");
     let transfer = |source: Path| {
         let below = source.prefix_match(path).into_iter().flatten();
@@ -103,10 +103,10 @@ async fn check_merge(
 }
 
 /// Refuses transfers whose outcome depends on their order.
-fn check_overlap(transfers: &[Transfer<Path, Path>], how: How) -> Result<()> {
+fn check_overlap(transfers: &[Transfer<Path, Path>], mode: Mode) -> Result<()> {
     let mut sources = BTreeSet::new();
     for Transfer { source, .. } in transfers {
-        if !sources.insert(source) && how == How::Move {
+        if !sources.insert(source) && mode == Mode::Move {
             return Err(CliError::new(format!(
                 "/{source} would be moved twice: name either it or its directory; nothing was \
                  changed"

@@ -10,7 +10,7 @@ use rainstorm_sdfs::RemoteStore;
 use super::paths::{Entry, entry, file};
 use super::show_content;
 use crate::cli::error::Result;
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// The block size for scanning backwards for line breaks.
 const BLOCK_BYTES: u64 = 64 << 10;
@@ -31,7 +31,7 @@ pub(super) async fn follow(store: &RemoteStore, path: &Path, lines: usize) -> Re
             continue;
         };
         if written.start == 0 && shown > 0 {
-            complain(&format!("/{path} has been replaced; following the new file\n"));
+            write_stderr(&format!("/{path} has been replaced; following the new file\n"));
             shown = 0;
         }
         // If the file has since been removed or replaced, a later change reports that.

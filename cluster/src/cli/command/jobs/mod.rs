@@ -23,11 +23,11 @@ use self::script::show_script;
 use self::watch::watch;
 use super::logs::logs;
 use crate::cli::args::{Cancel, Jobs, JobsCommand, LogFormat, Logs, Savepoint, Target};
-use crate::cli::connect::reach_running;
+use crate::cli::connect::connect_running;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::output::{Format, show_batch, write_pages, write_results};
-use crate::cli::stderr::complain;
+use crate::cli::output::{Format, format_batch, write_pages, write_results};
+use crate::cli::stderr::write_stderr;
 
 /// Lists jobs, newest first, or shows or removes one job.
 pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
@@ -47,7 +47,7 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
     }
     let request = ListJobsRequest { name: jobs.job.clone().unwrap_or_default(), with_tasks: false };
     let list = async {
-        let mut client = reach_running(&jobs.target, context).await?.client;
+        let mut client = connect_running(&jobs.target, context).await?.client;
         let reply = client.list_jobs(request).await;
         reply.map_err(|status| CliError::status(&status))
     };
@@ -57,13 +57,13 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
         let named = |job: &&Job| job.id == *name || job.name == *name;
         let job = reply.jobs.iter().find(named);
         let job = job.ok_or_else(|| CliError::new(format!("job {name} does not exist")))?;
-        return tell(job, jobs.format);
+        return show_job(job, jobs.format);
     }
     let all = table(&reply.jobs).map_err(failed)?;
     let rows = if jobs.format == Format::Table { brief(&all).map_err(failed)? } else { all };
-    write_pages(&show_batch(&rows, jobs.format)?)?;
+    write_pages(&format_batch(&rows, jobs.format)?)?;
     if reply.left_out > 0 {
-        complain(&format!(
+        write_stderr(&format!(
             "{} older jobs are not shown; use `rainstorm jobs NAME`\n",
             reply.left_out
         ));
@@ -75,14 +75,14 @@ pub(crate) async fn jobs(jobs: &Jobs, context: &Context) -> Result<()> {
 pub(crate) async fn savepoint(savepoint: &Savepoint, context: &Context) -> Result<()> {
     if let Some(path) = &savepoint.remove {
         let remove = async {
-            let mut client = reach_running(&savepoint.target, context).await?.client;
+            let mut client = connect_running(&savepoint.target, context).await?.client;
             let request = RemoveSavepointRequest { path: path.clone() };
             client.remove_savepoint(request).await.map_err(|status| CliError::status(&status))
         };
         return context.interrupt.begin().or_interrupted(remove).await.map(drop);
     }
     let save = async {
-        let mut client = reach_running(&savepoint.target, context).await?.client;
+        let mut client = connect_running(&savepoint.target, context).await?.client;
         let request = SavepointRequest { job_id: savepoint.job.clone().unwrap_or_default() };
         client.savepoint(request).await.map_err(|status| CliError::status(&status))
     };
@@ -91,13 +91,13 @@ pub(crate) async fn savepoint(savepoint: &Savepoint, context: &Context) -> Resul
 }
 
 /// Prints the details of one job, with its checkpoints.
-fn tell(job: &Job, format: Format) -> Result<()> {
+fn show_job(job: &Job, format: Format) -> Result<()> {
     let failed = |error: ArrowError| CliError::failed("cannot show a job", &error);
     let all = table(std::slice::from_ref(job)).map_err(failed)?;
     if format != Format::Table {
-        return write_pages(&show_batch(&all, format)?);
+        return write_pages(&format_batch(&all, format)?);
     }
-    let mut text = show_batch(&brief(&all).map_err(failed)?, format)?;
+    let mut text = format_batch(&brief(&all).map_err(failed)?, format)?;
     for sentence in explain(&job.watermarks) {
         text.extend(format!("{sentence}\n").bytes());
     }
@@ -108,7 +108,7 @@ fn tell(job: &Job, format: Format) -> Result<()> {
         let causes = rainstorm_engine::escape::text(&causes);
         text.extend(format!("restarted {times}; recent causes:\n  {causes}\n").bytes());
     }
-    text.extend(show_batch(&checkpoints(job).map_err(failed)?, format)?);
+    text.extend(format_batch(&checkpoints(job).map_err(failed)?, format)?);
     write_pages(&text)
 }
 
@@ -140,7 +140,7 @@ fn checkpoints(job: &Job) -> Result<RecordBatch, ArrowError> {
 /// Removes the jobs with this name, and their checkpoints.
 async fn remove(name: &str, target: &Target, context: &Context) -> Result<()> {
     let remove = async {
-        let mut client = reach_running(target, context).await?.client;
+        let mut client = connect_running(target, context).await?.client;
         let request = RemoveJobsRequest { name: name.to_owned() };
         client.remove_jobs(request).await.map_err(|status| CliError::status(&status))
     };
@@ -150,7 +150,7 @@ async fn remove(name: &str, target: &Target, context: &Context) -> Result<()> {
 /// Cancels a job and waits until it has stopped.
 pub(crate) async fn cancel(cancel: &Cancel, context: &Context) -> Result<()> {
     let stop = async {
-        let mut client = reach_running(&cancel.target, context).await?.client;
+        let mut client = connect_running(&cancel.target, context).await?.client;
         let request = CancelJobRequest { job_id: cancel.job.clone() };
         client.cancel_job(request).await.map_err(|status| CliError::status(&status))
     };
@@ -256,7 +256,8 @@ mod tests {
         };
         let shown = |jobs: &[Job]| {
             let rows = brief(&table(jobs).unwrap()).unwrap();
-            String::from_utf8(crate::cli::output::show_in(&rows, Format::Table, 80)).unwrap()
+            String::from_utf8(crate::cli::output::format_with_width(&rows, Format::Table, 80))
+                .unwrap()
         };
         assert_eq!(
             shown(&[job("query-0a1b2c3d", "query-0a1b2c3d", "")]),

@@ -11,7 +11,7 @@ use crate::cli::command::files::open;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// Prints the SQL of a submitted script. Its settings and variables go to standard error.
 pub(super) async fn show_script(name: &str, target: &Target, context: &Context) -> Result<()> {
@@ -31,6 +31,6 @@ pub(super) async fn show_script(name: &str, target: &Target, context: &Context) 
             let _ = writeln!(note, "submitted with {flag} '{key}={value}'");
         }
     }
-    complain(&note);
+    write_stderr(&note);
     write_results(text.as_bytes())
 }

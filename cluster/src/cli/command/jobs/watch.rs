@@ -11,7 +11,7 @@ use rainstorm_proto::client::{Job, ListJobsRequest};
 use rainstorm_proto::monitor::{OperatorMeasures, TaskMeasures};
 
 use crate::cli::args::Jobs;
-use crate::cli::connect::reach_running;
+use crate::cli::connect::connect_running;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_screen;
@@ -48,7 +48,7 @@ pub(super) async fn watch(jobs: &Jobs, context: &Context) -> Result<()> {
 async fn show(arguments: &Jobs, context: &Context) -> Result<()> {
     let name = arguments.job.clone().unwrap_or_default();
     let request = ListJobsRequest { name, with_tasks: true };
-    let mut client = reach_running(&arguments.target, context).await?.client;
+    let mut client = connect_running(&arguments.target, context).await?.client;
     let (mut before, is_terminal) = (Vec::new(), std::io::stdout().is_terminal());
     loop {
         match client.list_jobs(request.clone()).await {
@@ -65,7 +65,7 @@ async fn show(arguments: &Jobs, context: &Context) -> Result<()> {
                 before = jobs;
             }
             // The leader may have changed.
-            Err(_) => client = reach_running(&arguments.target, context).await?.client,
+            Err(_) => client = connect_running(&arguments.target, context).await?.client,
         }
         SystemClock.sleep(INTERVAL).await;
     }

@@ -10,39 +10,39 @@ use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::Screen;
+use super::LinePrinter;
 use crate::cli::error::Result;
 
 /// How often the member list is polled.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a line is buffered, so that earlier lines from other nodes can be sorted before it.
-const GATHERING_TIME: Duration = Duration::from_millis(40);
+const REORDER_DELAY: Duration = Duration::from_millis(40);
 /// The capacity of the channel from the nodes' streams.
 const ANSWERS_WAITING: usize = 16;
 
 /// The log streams of all followed nodes.
-pub(super) struct Following {
+pub(super) struct Follower {
     sources: Sources,
     /// When following began, in µs since 1970. Older lines of nodes that join later are skipped.
     since_us: i64,
     nodes: BTreeMap<Uuid, Followed>,
-    answers: mpsc::Receiver<Said>,
-    sender: mpsc::Sender<Said>,
+    answers: mpsc::Receiver<NodeMessage>,
+    sender: mpsc::Sender<NodeMessage>,
 }
 
 /// A message from a node's stream; `None` marks the end of the stream.
-type Said = (Uuid, Option<Answer>);
+type NodeMessage = (Uuid, Option<Answer>);
 
 struct Followed {
     name: String,
     /// The number of the next line to request.
     next: u64,
-    is_there: bool,
+    is_connected: bool,
     /// Whether the node's last lines have been read from the archive.
     is_over: bool,
 }
 
-impl Following {
+impl Follower {
     pub(super) fn new(sources: Sources, since_us: i64) -> Self {
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
         Self { sources, since_us, nodes: BTreeMap::new(), answers, sender }
@@ -55,8 +55,8 @@ impl Following {
         // If the node was lost before it sent a line, skip its older lines too.
         let next = if next == 0 { u64::try_from(self.since_us).unwrap_or(0) } else { next };
         let known = self.nodes.entry(uuid);
-        let known = known.or_insert(Followed { name, next, is_there: true, is_over: false });
-        (known.is_there, known.next) = (true, known.next.max(next));
+        let known = known.or_insert(Followed { name, next, is_connected: true, is_over: false });
+        (known.is_connected, known.next) = (true, known.next.max(next));
         tokio::spawn(async move {
             while let Some(answer) = source.answers.recv().await {
                 if sender.send((uuid, Some(answer))).await.is_err() {
@@ -78,32 +78,37 @@ impl Following {
     }
 
     /// Prints lines as they arrive, until the member list is due to be polled.
-    pub(super) async fn show(&mut self, screen: &mut Screen) -> Result<()> {
-        let look = SystemClock.instant() + LOOK_INTERVAL;
+    pub(super) async fn show(&mut self, printer: &mut LinePrinter) -> Result<()> {
+        let look = SystemClock.instant() + POLL_INTERVAL;
         while SystemClock.instant() < look {
             let first = tokio::select! {
                 Some(answer) = self.answers.recv() => answer,
                 () = SystemClock.sleep_until(look) => return Ok(()),
             };
             let mut lines = Vec::new();
-            self.take(first, &mut lines, screen);
-            let shown = SystemClock.instant() + GATHERING_TIME;
+            self.take(first, &mut lines, printer);
+            let shown = SystemClock.instant() + REORDER_DELAY;
             loop {
                 tokio::select! {
-                    Some(answer) = self.answers.recv() => self.take(answer, &mut lines, screen),
+                    Some(answer) = self.answers.recv() => self.take(answer, &mut lines, printer),
                     () = SystemClock.sleep_until(shown) => break,
                 }
             }
-            if !screen.shown.has_gaps {
+            if !printer.shown.has_gaps {
                 lines.sort_by_key(|found: &Found| found.record.time_us);
             }
-            lines.iter().try_for_each(|found| screen.line(found))?;
-            screen.flush()?;
+            lines.iter().try_for_each(|found| printer.line(found))?;
+            printer.flush()?;
         }
         Ok(())
     }
 
-    fn take(&mut self, (uuid, answer): Said, lines: &mut Vec<Found>, screen: &mut Screen) {
+    fn take(
+        &mut self,
+        (uuid, answer): NodeMessage,
+        lines: &mut Vec<Found>,
+        printer: &mut LinePrinter,
+    ) {
         let Some(node) = self.nodes.get_mut(&uuid) else { return };
         match answer {
             Some(Answer::Lines(some, next)) => {
@@ -111,22 +116,23 @@ impl Following {
                 node.next = node.next.max(next);
             }
             Some(Answer::Trouble(trouble) | Answer::Damage(trouble, _)) => {
-                screen.trouble(&node.name, &trouble);
+                printer.trouble(&node.name, &trouble);
             }
             Some(Answer::Live(next)) => node.next = node.next.max(next),
             Some(Answer::Count(_)) => {}
             // The node may return, or the archive may have its remaining lines.
-            Some(Answer::Lost) | None => node.is_there = false,
+            Some(Answer::Lost) | None => node.is_connected = false,
         }
     }
 
     /// Follows nodes that have joined or returned, and reads the last lines of departed nodes from
     /// the archive.
-    pub(super) async fn look(&mut self, members: &[MemberStatus], screen: &mut Screen) {
+    pub(super) async fn look(&mut self, members: &[MemberStatus], printer: &mut LinePrinter) {
         let wanted = |member: &&MemberStatus| self.sources.wants(&member.name);
         for member in members.iter().filter(wanted).cloned().collect::<Vec<_>>() {
             let Ok(uuid) = Uuid::try_parse(&member.uuid) else { continue };
-            let known = self.nodes.get(&uuid).map(|node| (node.is_there, node.is_over, node.next));
+            let known =
+                self.nodes.get(&uuid).map(|node| (node.is_connected, node.is_over, node.next));
             let next = match known {
                 Some((true, ..)) => continue,
                 Some((_, is_over, _)) if is_over && is_gone(&member) => continue,
@@ -136,7 +142,7 @@ impl Following {
             };
             match self.sources.go_on(&member, next).await {
                 Some(source) => self.add(source, next),
-                None if is_gone(&member) => screen.trouble(&member.name, "the node is gone"),
+                None if is_gone(&member) => printer.trouble(&member.name, "the node is gone"),
                 None => {}
             }
             if let Some(node) = self.nodes.get_mut(&uuid) {

@@ -15,7 +15,7 @@ use tokio::io::AsyncReadExt as _;
 
 use super::list;
 use crate::cli::args::{Import, Target};
-use crate::cli::connect::{owner, reach_or_start};
+use crate::cli::connect::{connect_or_start, owner};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::write_results;
@@ -39,7 +39,7 @@ pub(super) async fn import(arguments: &Import, context: &Context) -> Result<()> 
     let Target { master, data } = &arguments.target;
     let runs = master.is_some() || owner(data)?.is_some();
     let own =
-        if runs { None } else { Some(reach_or_start(&arguments.target, false, context).await?) };
+        if runs { None } else { Some(connect_or_start(&arguments.target, false, context).await?) };
     let imported = context.interrupt.begin().or_interrupted(import_all(arguments, context)).await;
     if let Some(cluster) = own {
         cluster.close().await;

@@ -19,20 +19,20 @@ use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
 use rainstorm_sdfs::RemoteStore;
 
-use self::follow::Following;
-use self::show::Shown;
+use self::follow::Follower;
+use self::show::LineFormatter;
 use crate::cli::args::{Logs, LogsCommand, Target};
 use crate::cli::command::files::{self, Files};
-use crate::cli::connect::{owner, reach_any, route};
+use crate::cli::connect::{connect_any, owner, route};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
 use crate::cli::output::{output_closed, write_results};
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// The number of existing lines that `--follow` prints first.
 const LINES_BEFORE: u64 = 10;
 /// The number of consecutive unanswered polls after which `--follow` gives up.
-const SILENT_LOOKS: usize = 10;
+const MAX_UNANSWERED_POLLS: usize = 10;
 /// The size of the output buffer.
 const WRITTEN_BYTES: usize = 64 << 10;
 
@@ -48,20 +48,20 @@ pub(crate) async fn logs(arguments: &Logs, context: &Context) -> Result<()> {
         return Err(CliError::new("--since is later than --until"));
     }
     let mut operation = context.interrupt.begin();
-    let mut screen = Screen::new(arguments, &request);
+    let mut printer = LinePrinter::new(arguments, &request);
     let work = async {
         let Target { master, data } = &arguments.target;
         if master.is_none() && owner(data)?.is_none() && data.join(logs::DIRECTORY).is_dir() {
-            return at_rest(arguments, request, &mut screen).await;
+            return search_offline(arguments, request, &mut printer).await;
         }
-        running(arguments, request, now_us, &mut screen, context).await
+        search_cluster(arguments, request, now_us, &mut printer, context).await
     };
     let shown = operation.or_interrupted(work).await;
     match shown {
         Err(CliError::Interrupted) if arguments.follow => Ok(()),
-        Ok(()) if screen.is_incomplete => Err(CliError::Incomplete),
-        Ok(()) if screen.is_first && !screen.counts => {
-            complain("note: no matching lines\n");
+        Ok(()) if printer.is_incomplete => Err(CliError::Incomplete),
+        Ok(()) if printer.is_first && !printer.counts => {
+            write_stderr("note: no matching lines\n");
             Ok(())
         }
         shown => shown,
@@ -99,7 +99,11 @@ fn request(arguments: &Logs, now_us: i64) -> Result<SearchRequest> {
 }
 
 /// Searches a data directory that no process holds: its node's own log, and the archive.
-async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) -> Result<()> {
+async fn search_offline(
+    arguments: &Logs,
+    request: SearchRequest,
+    printer: &mut LinePrinter,
+) -> Result<()> {
     let data = &arguments.target.data;
     if arguments.follow {
         let data = data.display();
@@ -107,9 +111,9 @@ async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) 
     }
     let has_files = data.join(FILES_DIRECTORY).is_dir();
     // Only a cluster's sole master can read the archived logs of other nodes offline.
-    let files = if has_files { files::at_rest(data).await? } else { None };
+    let files = if has_files { files::open_offline(data).await? } else { None };
     let uuid = match &files {
-        Some(Files::AtRest(_, directory)) => directory.identity().node_id,
+        Some(Files::Offline(_, directory)) => directory.identity().node_id,
         _ => uuid::Uuid::nil(),
     };
     let failed = |error| CliError::io(format!("cannot read the log in {}", data.display()), error);
@@ -118,15 +122,15 @@ async fn at_rest(arguments: &Logs, request: SearchRequest, screen: &mut Screen) 
     let store = files.as_ref().map(Files::store);
     let sources = Sources { caller, files: store, request, nodes, from: BTreeMap::new() };
     let begun = sources.at_rest(uuid, log).await.map_err(CliError::new)?;
-    screen.merge(&mut Merge::new(begun)).await
+    printer.merge(&mut Merge::new(begun)).await
 }
 
 /// Searches the logs of a running cluster.
-async fn running(
+async fn search_cluster(
     arguments: &Logs,
     request: SearchRequest,
     now_us: i64,
-    screen: &mut Screen,
+    printer: &mut LinePrinter,
     context: &Context,
 ) -> Result<()> {
     let mut members = list(&arguments.target, context).await?;
@@ -142,26 +146,26 @@ async fn running(
         return Err(CliError::new(format!("node {wanted} does not exist; the nodes are {names}")));
     }
     for (node, trouble) in &troubles {
-        screen.trouble(node, trouble);
+        printer.trouble(node, trouble);
     }
     for node in lost {
-        screen.trouble(&node, "the node is gone, and its log was not archived");
+        printer.trouble(&node, "the node is gone, and its log was not archived");
     }
     for node in gone {
-        complain(&format!("note: {node} is gone: its lines come from the archive\n"));
+        write_stderr(&format!("note: {node} is gone: its lines come from the archive\n"));
     }
     let mut merge = Merge::new(begun);
-    screen.merge(&mut merge).await?;
+    printer.merge(&mut merge).await?;
     if !arguments.follow {
         return Ok(());
     }
-    let mut following = Following::new(sources, now_us);
+    let mut following = Follower::new(sources, now_us);
     merge.into_sources().for_each(|(source, next)| following.add(source, next));
     following.leave(&members);
     let mut silent = 0;
-    while silent < SILENT_LOOKS {
+    while silent < MAX_UNANSWERED_POLLS {
         tokio::select! {
-            shown = following.show(screen) => shown?,
+            shown = following.show(printer) => shown?,
             () = output_closed() => return Err(CliError::OutputClosed),
         }
         // Ask any node for the member list, because the first contact may be gone.
@@ -170,14 +174,14 @@ async fn running(
         silent += 1;
         if let Ok(listed) = list(&target, context).await {
             (members, silent) = (listed, 0);
-            following.look(&members, screen).await;
+            following.look(&members, printer).await;
         }
     }
     Err(CliError::new("no node of the cluster is responding"))
 }
 
 async fn list(target: &Target, context: &Context) -> Result<Vec<MemberStatus>> {
-    let mut node = reach_any(target, context).await?;
+    let mut node = connect_any(target, context).await?;
     let listed = node.list(ListRequest {}).await.map_err(|status| CliError::status(&status))?;
     Ok(listed.into_inner().members)
 }
@@ -192,8 +196,8 @@ fn addresses(members: &[MemberStatus], masters: bool) -> String {
 }
 
 /// Buffers and prints log lines, and tracks whether any may be missing.
-struct Screen {
-    shown: Shown,
+struct LinePrinter {
+    shown: LineFormatter,
     counts: bool,
     last: Option<usize>,
     is_first: bool,
@@ -201,10 +205,11 @@ struct Screen {
     out: Vec<u8>,
 }
 
-impl Screen {
+impl LinePrinter {
     fn new(arguments: &Logs, request: &SearchRequest) -> Self {
         let has_gaps = request.before > 0 || request.after > 0;
-        let shown = Shown { format: arguments.format, fields: arguments.fields.clone(), has_gaps };
+        let shown =
+            LineFormatter { format: arguments.format, fields: arguments.fields.clone(), has_gaps };
         let last = request.last.map(|last| last as usize);
         let (counts, out) = (request.count, Vec::new());
         Self { shown, counts, last, is_first: true, is_incomplete: false, out }
@@ -213,7 +218,7 @@ impl Screen {
     /// Warns that lines from a node may be missing.
     fn trouble(&mut self, node: &str, trouble: &str) {
         self.is_incomplete = true;
-        complain(&format!("warning: lines from {node} may be missing: {trouble}\n"));
+        write_stderr(&format!("warning: lines from {node} may be missing: {trouble}\n"));
     }
 
     fn line(&mut self, found: &Found) -> Result<()> {

@@ -8,11 +8,11 @@ use serde_json::Value;
 use crate::cli::args::LogFormat;
 
 /// Fields that are top-level keys in JSON, instead of members of `fields`.
-const OF_TASKS: [&str; 4] = ["job_id", "operator", "subtask", "attempt"];
+const TASK_FIELDS: [&str; 4] = ["job_id", "operator", "subtask", "attempt"];
 
 /// Formats log lines.
 #[derive(Debug)]
-pub(super) struct Shown {
+pub(super) struct LineFormatter {
     pub(super) format: LogFormat,
     /// The fields to print; empty for all.
     pub(super) fields: Vec<String>,
@@ -20,7 +20,7 @@ pub(super) struct Shown {
     pub(super) has_gaps: bool,
 }
 
-impl Shown {
+impl LineFormatter {
     /// Appends a line to `out`.
     pub(super) fn write(&self, found: &Found, is_first: bool, out: &mut Vec<u8>) {
         match self.format {
@@ -56,9 +56,10 @@ impl Shown {
         if !self.fields.is_empty() {
             return object(self.fields.iter().filter_map(|name| known(name)));
         }
-        let others = found.record.text.fields().filter(|(name, _)| !OF_TASKS.contains(name));
+        let others = found.record.text.fields().filter(|(name, _)| !TASK_FIELDS.contains(name));
         let others = others.map(|(name, value)| (name.to_owned(), value.into())).collect();
-        let all = ["ts", "node", "level", "target"].into_iter().chain(OF_TASKS).chain(["message"]);
+        let all =
+            ["ts", "node", "level", "target"].into_iter().chain(TASK_FIELDS).chain(["message"]);
         let all = all.filter_map(known);
         object(all.chain([("fields".to_owned(), Value::Object(others))]))
     }
@@ -115,7 +116,7 @@ mod tests {
         let found = Found { node, number: 1, record, is_match: true, is_apart: true };
         let fields = fields.iter().map(|name| (*name).to_owned()).collect();
         let mut out = Vec::new();
-        let shown = Shown { format, fields, has_gaps: true };
+        let shown = LineFormatter { format, fields, has_gaps: true };
         shown.write(&found, true, &mut out);
         shown.write(&found, false, &mut out);
         String::from_utf8(out).unwrap()

@@ -19,13 +19,13 @@ use self::queries::Query;
 use super::local::this_program;
 use super::serve::stdin_ended;
 use crate::cli::args::{Nexmark, NexmarkFormat, NexmarkSource, ScriptOptions, Target};
-use crate::cli::connect::reach_or_start;
+use crate::cli::connect::connect_or_start;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, Result};
-use crate::cli::execute::{Outcome, Screen, execute};
-use crate::cli::output::{Format, show_batch, write_results};
+use crate::cli::execute::{Outcome, ResultView, execute};
+use crate::cli::output::{Format, format_batch, write_results};
 use crate::cli::request::script_request;
-use crate::cli::stderr::complain;
+use crate::cli::stderr::write_stderr;
 
 /// How long a child may take to clean up before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,7 +53,7 @@ pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
         files::check_empty(directory)?;
         let measurement = run_child("write", &nexmark, context).await?;
         let rows = measurement.rows_out;
-        complain(&format!("{rows} events written in {:.2} s\n", measurement.wall_seconds));
+        write_stderr(&format!("{rows} events written in {:.2} s\n", measurement.wall_seconds));
         return Ok(());
     }
     let mut measurements = Vec::new();
@@ -68,7 +68,7 @@ pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
             }
             Err(CliError::Interrupted) => return Err(CliError::Interrupted),
             Err(error) => {
-                complain(&format!("{} failed\n", query.name));
+                write_stderr(&format!("{} failed\n", query.name));
                 error.report();
                 failed.push(query.name);
             }
@@ -77,7 +77,7 @@ pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
     if nexmark.format == NexmarkFormat::Table {
         let rows =
             table(&measurements).map_err(|error| CliError::failed("cannot show rows", &error))?;
-        write_results(&show_batch(&rows, Format::Table)?)?;
+        write_results(&format_batch(&rows, Format::Table)?)?;
     }
     if failed.is_empty() {
         return Ok(());
@@ -138,23 +138,23 @@ async fn run_here(nexmark: &Nexmark, context: &Context) -> Result<()> {
     };
     let (name, request) = request(nexmark, &directory.path)?;
     let target = Target { master: None, data: directory.path.join("data") };
-    let mut reached = reach_or_start(&target, false, context).await?;
-    let mut screen = Screen::new(Format::Csv, &name, false);
+    let mut connection = connect_or_start(&target, false, context).await?;
+    let mut view = ResultView::new(Format::Csv, &name, false);
     let (before, started) = (measure::usage(), Instant::now());
-    let work = execute(&mut reached, request, &mut screen, &context.interrupt);
+    let work = execute(&mut connection, request, &mut view, &context.interrupt);
     let outcome = tokio::select! {
         outcome = work => outcome,
         () = stdin_ended() => Outcome::Cancelled,
     };
     let (wall_seconds, after) = (started.elapsed().as_secs_f64(), measure::usage());
-    reached.close().await;
+    connection.close().await;
     if outcome != Outcome::Finished {
         return outcome.into_result();
     }
     let measurement = Measurement {
         query: name,
         events,
-        rows_out: screen.news().iter().map(|news| news.rows_out).sum(),
+        rows_out: view.reports().iter().map(|report| report.rows_out).sum(),
         wall_seconds,
         cpu_seconds: after.cpu_seconds - before.cpu_seconds,
         events_per_second: events as f64 / wall_seconds,
