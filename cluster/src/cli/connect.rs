@@ -17,6 +17,7 @@ use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListReply, ListRequest, MemberStatus};
 use rainstorm_proto::session::sessions_client::SessionsClient;
+use rainstorm_proto::state::MemberRole;
 use tonic::Code;
 
 use super::args::{MemoryLimit, Target};
@@ -138,7 +139,7 @@ async fn find_leader(
 
 /// Asks a live master why there is no quorum.
 async fn quorum_error(members: &[MemberStatus], context: &Context) -> Option<CliError> {
-    let master = masters(members).find(|master| master.state == "alive")?;
+    let master = masters(members).find(|master| master.is_alive())?;
     let mut client = MastersClient::new(open_channel(&master.address, context).await.ok()?);
     let reply = tokio::time::timeout(LEADER_TIMEOUT, client.describe(DescribeRequest {})).await;
     let trouble = reply.ok()?.ok()?.into_inner().trouble;
@@ -147,7 +148,7 @@ async fn quorum_error(members: &[MemberStatus], context: &Context) -> Option<Cli
 }
 
 fn masters(members: &[MemberStatus]) -> impl Iterator<Item = &MemberStatus> {
-    members.iter().filter(|member| member.roles.iter().any(|role| role == "master"))
+    members.iter().filter(|member| member.has_role(MemberRole::Master))
 }
 
 /// Connects to the leader. Also returns the member list.
@@ -183,7 +184,7 @@ fn other_leader<'a>(known: &'a ListReply, address: &str) -> Result<Option<&'a st
         None => {}
     }
     if let [only] = masters(&known.members).collect::<Vec<_>>()[..]
-        && only.state == "alive"
+        && only.is_alive()
     {
         let text = "is not the leader yet: it may be waiting for storage nodes; see its log";
         return Err(CliError::new(format!("master {} {text}", only.name)));

@@ -358,7 +358,9 @@ impl ResultView {
                 self.reports.push(progress);
             }
             Event::Finished(_) => return Ok(Some(Outcome::Finished)),
-            Event::Failed(_) if print::is_unread() => return Ok(Some(Outcome::OutputClosed)),
+            Event::Failed(_) if print::is_output_closed() => {
+                return Ok(Some(Outcome::OutputClosed));
+            }
             Event::Failed(failed) => {
                 self.progress.clear();
                 write_stderr(&explain(&failed, &self.name, text));

@@ -18,6 +18,7 @@ use rainstorm_proto::masters::{
     AddRequest, DescribeReply, DescribeRequest, HandOverRequest, MasterStatus, RemoveRequest,
 };
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::state::MemberRole;
 use rainstorm_raft::wire;
 use rainstorm_sdfs::Backup;
 use tonic::{Code, Status};
@@ -87,7 +88,7 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
         write_stderr("only one of two masters votes; add a third to tolerate a failure\n");
     }
     let member = |master: &MasterStatus| members.iter().find(|it| it.uuid == text_of(&master.node));
-    let is_alive = |master: &MasterStatus| member(master).is_some_and(|it| it.state == "alive");
+    let is_alive = |master: &MasterStatus| member(master).is_some_and(|it| it.is_alive());
     let spare = reply.masters.iter().find(|master| !master.votes && is_alive(master));
     if masters.format == Format::Table
         && reply.masters.iter().any(|master| master.votes && !is_alive(master))
@@ -139,12 +140,12 @@ async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()
         (member.name == name || member.uuid == name) && masters.contains(&member.uuid)
     };
     // If a new master has reused the name of a lost one, choose the lost one.
-    let found = members.iter().filter(is_meant).min_by_key(|member| member.state == "alive");
+    let found = members.iter().filter(is_meant).min_by_key(|member| member.is_alive());
     let uuid = found.map_or(name, |member| &member.uuid);
     let node = Uuid::parse_str(uuid).map_err(|_| {
         CliError::new(format!("master {name} does not exist; see `rainstorm masters`"))
     })?;
-    if found.is_some_and(|member| member.state == "alive") {
+    if found.is_some_and(|member| member.is_alive()) {
         return Err(CliError::new(format!(
             "master {name} is running: stop it first, or it will rejoin"
         )));
@@ -165,8 +166,8 @@ async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()
 async fn add(Leader { mut client, members }: Leader, name: &str) -> Result<()> {
     let is_meant = |member: &&MemberStatus| {
         (member.name == name || member.uuid == name)
-            && member.state == "alive"
-            && member.roles.iter().any(|role| role == "master")
+            && member.is_alive()
+            && member.has_role(MemberRole::Master)
     };
     let node = members.iter().find(is_meant).and_then(|member| member.uuid.parse().ok());
     let none = format!("no master {name} is running: start it with `rainstorm master --join`");
@@ -192,7 +193,7 @@ async fn change<T>(mut ask: impl AsyncFnMut() -> Result<T, Status>) -> Result<()
 }
 
 async fn backup(Leader { client, members }: Leader, file: &Path, context: &Context) -> Result<()> {
-    let alive = members.into_iter().filter(|member| member.state == "alive");
+    let alive = members.into_iter().filter(|member| member.is_alive());
     let addresses: Vec<_> = alive.map(|member| member.address).collect();
     let (caller, clock) =
         (Caller::of_command(context.key.clone()), Arc::new(SystemClock) as ClockRef);

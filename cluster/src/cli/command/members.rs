@@ -12,6 +12,7 @@ use rainstorm_net::deadline::Connection;
 use rainstorm_proto::client::{DrainMemberRequest, MaintainMemberRequest};
 use rainstorm_proto::membership::membership_client::MembershipClient;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
+use rainstorm_proto::state::AdminState;
 use rainstorm_sql::show::members::table_of_members;
 
 use crate::cli::args::{Drain, Maintenance, Members};
@@ -79,10 +80,11 @@ fn text_of(members: &[MemberStatus], format: Format) -> Result<Vec<u8>> {
 fn brief(members: &[MemberStatus]) -> Result<RecordBatch, ArrowError> {
     let mut members = members.to_vec();
     for member in &mut members {
-        if !matches!(&*member.admin_state, "" | "in-service") {
-            member.state = match &*member.state {
-                "alive" => member.admin_state.clone(),
-                state => format!("{state}, {}", member.admin_state),
+        if !member.admin_state.is_empty() && member.admin_state() != Some(AdminState::InService) {
+            member.state = if member.is_alive() {
+                member.admin_state.clone()
+            } else {
+                format!("{}, {}", member.state, member.admin_state)
             };
         }
     }

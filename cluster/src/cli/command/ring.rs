@@ -68,7 +68,7 @@ impl RingView {
         let uuid = node.to_string();
         // A node that has restarted is listed once per incarnation.
         let mut found: Vec<_> = self.members.iter().filter(|member| member.uuid == uuid).collect();
-        found.sort_by_key(|member| member.state != "alive");
+        found.sort_by_key(|member| !member.is_alive());
         found.first().copied()
     }
 
@@ -93,7 +93,7 @@ impl RingView {
     }
 
     fn client(&self, node: Uuid) -> Option<ChunksClient<Connection>> {
-        let member = self.member(node).filter(|member| member.state == "alive")?;
+        let member = self.member(node).filter(|member| member.is_alive())?;
         dial::connection(&member.address, &self.caller).ok().map(ChunksClient::new)
     }
 
@@ -138,9 +138,10 @@ fn table(view: &RingView, stats: &[Option<DescribeReply>]) -> Result<RecordBatch
     let nodes = || view.epoch.nodes.iter();
     let names = nodes().map(|(node, _)| view.name(*node));
     let member_state = |uuid| view.member(uuid).map_or("gone", |member| &*member.state);
+    let is_alive = |uuid| view.member(uuid).is_some_and(MemberStatus::is_alive);
     let states = nodes().map(|(uuid, node)| match node.state {
         // The ring has not marked it down yet.
-        State::Active if member_state(*uuid) != "alive" => member_state(*uuid),
+        State::Active if !is_alive(*uuid) => member_state(*uuid),
         State::Active => "active",
         State::Down => "down",
         State::Leaving => "leaving",

@@ -18,6 +18,7 @@ use rainstorm_proto::client::{
     SavepointRequest,
 };
 use rainstorm_proto::monitor::{SplitWatermark, TableWatermark};
+use rainstorm_proto::state::CheckpointState;
 
 use self::script::show_script;
 use self::watch::watch;
@@ -118,10 +119,9 @@ fn checkpoints(job: &Job) -> Result<RecordBatch, ArrowError> {
         Arc::new(checkpoints.iter().map(|it| Some(of(it))).collect::<UInt64Array>())
     };
     let outcomes = checkpoints.iter().map(|it| {
-        Some(match it.error.as_str() {
-            "" if it.epoch > job.epoch => "under way",
-            "" => "committed",
-            error => error,
+        Some(match job.checkpoint_state(it) {
+            CheckpointState::Failed => it.error.as_str(),
+            state => state.name(),
         })
     });
     // In seconds, so that a table of them fits a terminal.

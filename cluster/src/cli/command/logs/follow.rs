@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rainstorm_base::time::{Clock as _, SystemClock};
 use rainstorm_logs::Found;
-use rainstorm_logs::distributed::{Answer, Source, Sources, is_gone};
+use rainstorm_logs::distributed::{Answer, Source, Sources};
 use rainstorm_proto::membership::MemberStatus;
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -69,7 +69,7 @@ impl Follower {
 
     /// Marks nodes that are already gone as finished: the initial search has printed their lines.
     pub(super) fn leave(&mut self, members: &[MemberStatus]) {
-        for member in members.iter().filter(|member| is_gone(member)) {
+        for member in members.iter().filter(|member| member.is_gone()) {
             let uuid = Uuid::try_parse(&member.uuid).unwrap_or_default();
             if let Some(node) = self.nodes.get_mut(&uuid) {
                 node.is_over = true;
@@ -135,18 +135,18 @@ impl Follower {
                 self.nodes.get(&uuid).map(|node| (node.is_connected, node.is_over, node.next));
             let next = match known {
                 Some((true, ..)) => continue,
-                Some((_, is_over, _)) if is_over && is_gone(&member) => continue,
+                Some((_, is_over, _)) if is_over && member.is_gone() => continue,
                 Some((.., next)) => next,
-                None if is_gone(&member) => continue,
+                None if member.is_gone() => continue,
                 None => u64::try_from(self.since_us).unwrap_or(0),
             };
             match self.sources.go_on(&member, next).await {
                 Some(source) => self.add(source, next),
-                None if is_gone(&member) => printer.trouble(&member.name, "the node is gone"),
+                None if member.is_gone() => printer.trouble(&member.name, "the node is gone"),
                 None => {}
             }
             if let Some(node) = self.nodes.get_mut(&uuid) {
-                node.is_over = is_gone(&member);
+                node.is_over = member.is_gone();
             }
         }
     }

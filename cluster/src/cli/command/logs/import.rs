@@ -4,7 +4,7 @@ use std::path::Path;
 
 use prost::Message as _;
 use rainstorm_base::time::SystemClock;
-use rainstorm_logs::distributed::{is_gone, record_to_wire};
+use rainstorm_logs::distributed::record_to_wire;
 use rainstorm_logs::{LineBuffer, LineFormat};
 use rainstorm_net::deadline::Connection;
 use rainstorm_net::dial::{Caller, connection};
@@ -64,7 +64,7 @@ async fn import_all(arguments: &Import, context: &Context) -> Result<()> {
 /// Returns the node named by `--node`, or else the node at `--master`, or else the leader.
 fn choose(arguments: &Import, mut members: Vec<MemberStatus>) -> Result<MemberStatus> {
     let Import { node, target, .. } = arguments;
-    members.retain(|it| !is_gone(it) && node.as_ref().is_none_or(|name| *name == it.name));
+    members.retain(|it| !it.is_gone() && node.as_ref().is_none_or(|name| *name == it.name));
     let rank = |it: &MemberStatus| (target.master.as_ref() == Some(&it.address), it.leading_term);
     let unknown =
         || CliError::new(format!("node {} does not exist", node.as_deref().unwrap_or("")));

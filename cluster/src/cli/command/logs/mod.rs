@@ -12,11 +12,12 @@ use object_store::ObjectStore;
 use rainstorm_base::data_directory::FILES_DIRECTORY;
 use rainstorm_base::time::SystemClock;
 use rainstorm_logs as logs;
-use rainstorm_logs::distributed::{Begun, Merge, Merged, Sources, check, is_gone, level_to_wire};
+use rainstorm_logs::distributed::{Begun, Merge, Merged, Sources, check, level_to_wire};
 use rainstorm_logs::{AtRest, Found};
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
+use rainstorm_proto::state::MemberRole;
 use rainstorm_sdfs::RemoteStore;
 
 use self::follow::Follower;
@@ -189,7 +190,7 @@ async fn list(target: &Target, context: &Context) -> Result<Vec<MemberStatus>> {
 /// Returns the addresses of the nodes that are not gone, or only of such masters.
 fn addresses(members: &[MemberStatus], masters: bool) -> String {
     let is_asked = |member: &&MemberStatus| {
-        !is_gone(member) && (!masters || member.roles.iter().any(|role| role == "master"))
+        !member.is_gone() && (!masters || member.has_role(MemberRole::Master))
     };
     let addresses = members.iter().filter(is_asked).map(|member| &*member.address);
     addresses.collect::<Vec<_>>().join(",")
