@@ -1,6 +1,7 @@
 //! Sets up `tracing`: one layer for standard error, and one for the node's stored log.
 
 mod fields;
+mod old_targets;
 
 use std::io::IsTerminal as _;
 
@@ -17,8 +18,9 @@ use tracing_subscriber::{EnvFilter, Layer as _};
 /// Standard error gets warnings and errors, or what `RAINSTORM_LOG` selects. The stored log of a
 /// node in this process always gets Rainstorm's lines down to DEBUG, and others down to INFO.
 pub(super) fn init() {
-    let shown = EnvFilter::try_from_env("RAINSTORM_LOG");
-    let shown = shown.unwrap_or_else(|_| format!("warn,{EVENTS}=off").into());
+    let filter = std::env::var("RAINSTORM_LOG").ok().map(|filter| old_targets::translate(&filter));
+    let shown = filter.and_then(|filter| EnvFilter::builder().parse(filter).ok());
+    let shown = shown.unwrap_or_else(|| format!("warn,{EVENTS}=off").into());
     let to_stderr = tracing_subscriber::fmt::layer()
         .fmt_fields(fields::EscapedFields)
         .with_ansi(std::io::stderr().is_terminal())
