@@ -117,8 +117,8 @@ impl ResultView {
     fn resume_hint(&self) -> String {
         let Some(command) = &self.resume_command else { return String::new() };
         let kept = self.restorable.iter().filter_map(|Restorable { job, bounded, kept_epoch }| {
-            let reports = self.reports.iter().find(|report| report.job_id == *job);
-            let own = reports.map(|report| report.epoch).filter(|epoch| *epoch > 0);
+            let report = self.reports.iter().find(|report| report.job_id == *job);
+            let own = report.map(|report| report.epoch).filter(|epoch| *epoch > 0);
             let epoch = own.unwrap_or(*kept_epoch);
             (epoch > 0).then_some((epoch, job, *bounded))
         });

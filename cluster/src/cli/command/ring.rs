@@ -155,9 +155,9 @@ fn table(view: &RingView, stats: &[Option<DescribeReply>]) -> Result<RecordBatch
         ("state", Arc::new(StringArray::from_iter_values(states))),
         ("zone", Arc::new(StringArray::from_iter_values(zones))),
         ("percent_owned", Arc::new(Float64Array::from_iter_values(shares))),
-        ("chunks", numbers(stats, |storage_stats| storage_stats.chunks)),
-        ("bytes", numbers(stats, |storage_stats| storage_stats.bytes)),
-        ("bytes_free", numbers(stats, |storage_stats| storage_stats.available_bytes)),
+        ("chunks", numbers(stats, |stats| stats.chunks)),
+        ("bytes", numbers(stats, |stats| stats.bytes)),
+        ("bytes_free", numbers(stats, |stats| stats.available_bytes)),
         ("uuid", Arc::new(StringArray::from_iter_values(uuids))),
     ])
 }
@@ -208,9 +208,7 @@ pub(super) async fn statistics(
 }
 
 fn numbers(stats: &[Option<DescribeReply>], get: fn(&DescribeReply) -> u64) -> ArrayRef {
-    Arc::new(
-        stats.iter().map(|storage_stats| storage_stats.as_ref().map(get)).collect::<UInt64Array>(),
-    )
+    Arc::new(stats.iter().map(|stats| stats.as_ref().map(get)).collect::<UInt64Array>())
 }
 
 /// Prints the nodes that store each chunk of a file.
@@ -231,16 +229,15 @@ pub(crate) async fn locate(path: &str, target: &FsTarget, context: &Context) -> 
     let owners = |chunk: &HeldChunk| {
         ChunkId::from_slice(&chunk.hash).map_or_else(Vec::new, |id| placement.owners(id.key()))
     };
-    let intact_chunks = intact_chunks(&view, &chunks).await;
+    let intact = intact_chunks(&view, &chunks).await;
     let has = |chunk: &HeldChunk, node: &Uuid| {
-        intact_chunks.get(node).is_some_and(|hashes| hashes.contains(&chunk.hash))
+        intact.get(node).is_some_and(|hashes| hashes.contains(&chunk.hash))
     };
     let names = |nodes: Vec<Uuid>| {
         nodes.into_iter().map(|node| view.name(node)).collect::<Vec<_>>().join(", ")
     };
-    let having = |chunk: &HeldChunk| {
-        names(intact_chunks.keys().copied().filter(|node| has(chunk, node)).collect())
-    };
+    let having =
+        |chunk: &HeldChunk| names(intact.keys().copied().filter(|node| has(chunk, node)).collect());
     let lacking = |chunk: &HeldChunk| {
         names(owners(chunk).into_iter().filter(|node| !has(chunk, node)).collect())
     };
@@ -267,7 +264,7 @@ pub(super) async fn intact_chunks(
     view: &RingView,
     chunks: &[HeldChunk],
 ) -> BTreeMap<Uuid, Vec<Bytes>> {
-    let mut intact_chunks = BTreeMap::new();
+    let mut intact = BTreeMap::new();
     for node in view.epoch.nodes.keys() {
         let Some(mut client) = view.client(*node) else { continue };
         let mut found = Vec::new();
@@ -276,9 +273,9 @@ pub(super) async fn intact_chunks(
             let confirmed = client.confirm(ConfirmRequest { hashes, listed: false }).await;
             found.extend(confirmed.map(|reply| reply.into_inner().hashes).unwrap_or_default());
         }
-        intact_chunks.insert(*node, found);
+        intact.insert(*node, found);
     }
-    intact_chunks
+    intact
 }
 
 /// Moves a node's chunks to other nodes, and waits until it has exited.
@@ -308,17 +305,17 @@ async fn dismiss(view: &RingView, node: Uuid) -> Option<()> {
     let mut meter = TransferProgress::new(format!("from {}", view.name(node)), Some(left));
     while silent < MAX_UNANSWERED_POLLS {
         silent += 1;
-        if let Some(storage_stats) = view.storage_stats(node).await {
-            meter.add(left.saturating_sub(storage_stats.bytes));
-            still = if storage_stats.bytes == left { still + 1 } else { 0 };
+        if let Some(stats) = view.storage_stats(node).await {
+            meter.add(left.saturating_sub(stats.bytes));
+            still = if stats.bytes == left { still + 1 } else { 0 };
             if still == MAX_STALLED_POLLS {
                 report_blockers(view, node).await;
             }
-            (left, silent) = (storage_stats.bytes, 0);
+            (left, silent) = (stats.bytes, 0);
             match view.client(node)?.dismiss(DismissRequest {}).await {
                 Ok(reply) if reply.get_ref().ends => return Some(()),
                 // It may exit before it replies.
-                Err(_) if storage_stats.chunks == 0 => return Some(()),
+                Err(_) if stats.chunks == 0 => return Some(()),
                 _ => {}
             }
         }

@@ -49,10 +49,9 @@ pub(super) async fn check(
     let bytes = |chunks: &[HeldChunk]| chunks.iter().map(|it| u64::from(it.length)).sum::<u64>();
     let mut meter = TransferProgress::new(format!("/{path}"), Some(bytes(&chunks)));
     for some in chunks.chunks(CHUNKS_TOGETHER) {
-        let intact_chunks = intact_chunks(&view, some).await;
+        let intact = intact_chunks(&view, some).await;
         meter.add(bytes(some));
-        let copies =
-            |hash: &Bytes| intact_chunks.values().filter(|hashes| hashes.contains(hash)).count();
+        let copies = |hash: &Bytes| intact.values().filter(|hashes| hashes.contains(hash)).count();
         report.copies.extend(some.iter().map(|chunk| (chunk.hash.clone(), copies(&chunk.hash))));
     }
     drop(meter);
