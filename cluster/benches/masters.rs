@@ -1,12 +1,12 @@
-//! The masters' log against the limits of this machine, in one run.
+//! Benchmarks the masters' Raft log, and compares it with this machine's limits in the same run.
 //!
 //! ```text
 //! cargo bench --bench masters -- [RECORDS…]
 //! ```
 //!
-//! Measures puts of 4 KiB at one master and at three against `fdatasync`, the pause after the leader is killed, and
-//! the restart and memory of a master with so many records (default: a million). Masters are processes of the
-//! program, with their data in `TMPDIR`.
+//! Measures 4 KiB puts with one and with three masters against `fdatasync`, the failover time after
+//! the leader is killed, and the restart time and memory of a master with RECORDS files (default: a
+//! million). Each master is a `rainstorm` process with its data in `TMPDIR`.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -26,13 +26,13 @@ use tokio::process::{Child, Command};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// Clients are the program, which has this one.
+/// The allocator of the `rainstorm` binary, so that clients perform as they do there.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rainstorm");
 static CONTENT: [u8; 4096] = [7; 4096];
-/// Writes of which the median is taken.
+/// The number of writes that a median is computed from.
 const SAMPLES: usize = 1000;
 const CLIENTS: usize = 64;
 const PUTS_PER_CLIENT: usize = 200;
@@ -76,7 +76,7 @@ impl Master {
         command.env("RAINSTORM_LOG", "error").stdout(Stdio::piped()).kill_on_drop(true);
         let mut process = command.spawn()?;
         let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-        let address = lines.next_line().await?.ok_or("a master has ended")?.replace("master ", "");
+        let address = lines.next_line().await?.ok_or("a master has exited")?.replace("master ", "");
         Ok(Self { process, data, address })
     }
 }
@@ -88,7 +88,7 @@ fn connect(masters: &[Master]) -> Result<RemoteStore> {
     )?)
 }
 
-/// Waits until all masters vote and have the whole log, and returns which one leads.
+/// Waits until all masters are voters and have caught up, and returns the leader's index.
 async fn leader(masters: &[Master]) -> Result<usize> {
     loop {
         let arguments = ["masters", "--format", "csv", "--master", &masters[0].address];
@@ -115,7 +115,7 @@ fn report(line: &str) -> Result<()> {
     Ok(writeln!(std::io::stdout(), "{line}")?)
 }
 
-/// Returns how long it takes until so many threads have each appended 4 KiB to a file and synced it.
+/// Returns the median time for `threads` threads to each append 4 KiB to a file and sync it.
 fn sync_time(directory: &Path, threads: usize) -> Duration {
     let barrier = Barrier::new(threads);
     let run = |number: usize| {
@@ -137,7 +137,7 @@ fn sync_time(directory: &Path, threads: usize) -> Duration {
     })
 }
 
-/// Puts files one after the other over a connection of its own, and returns how long each took.
+/// Puts files sequentially over a new connection, and returns the latency of each.
 async fn put(masters: &[Master], client: usize, files: usize) -> Result<Vec<Duration>> {
     let (store, mut times) = (connect(masters)?, Vec::new());
     for number in 0..files {
@@ -181,7 +181,7 @@ async fn measure_fail_over(mut masters: Vec<Master>) -> Result<()> {
     ))
 }
 
-/// Writes empty files with paths of 32 bytes, in no order.
+/// Writes empty files with 32-byte paths, in unsorted order.
 async fn fill(data: &DataDirectory, records: usize) -> Result<()> {
     let config = Config::new(data.files_path(), data.identity().node_id, Arc::new(SystemClock));
     let store = &SdfsStore::new(Sdfs::open(config).await?);
@@ -199,7 +199,8 @@ async fn measure_restart(records: usize) -> Result<()> {
     let began = Instant::now();
     let masters = [Master::start(directory.path().to_owned(), &[]).await?];
     put(&masters, 0, 1).await?;
-    let (time, process) = (began.elapsed(), masters[0].process.id().ok_or("the master has ended")?);
+    let (time, process) =
+        (began.elapsed(), masters[0].process.id().ok_or("the master has exited")?);
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
     let bytes = |field| {
         let text = status.lines().find_map(|line| line.strip_prefix(field)).unwrap_or_default();

@@ -1,11 +1,12 @@
-//! Chunks on the ring against the limits of this machine, in one run.
+//! Benchmarks chunk storage, and compares it with this machine's limits in the same run.
 //!
 //! ```text
 //! cargo bench --bench ring
 //! ```
 //!
-//! Measures puts and gets of 64 MiB in turns with the disk, the loopback device, BLAKE3 and a plain gRPC stream, and
-//! the repair after one node of four is lost. Nodes are processes of the program, with their data in `TMPDIR`.
+//! Measures 64 MiB puts and gets, interleaved with baselines for the disk, the loopback device,
+//! BLAKE3 and a plain gRPC stream. Then measures re-replication after one of four nodes is lost.
+//! Each node is a `rainstorm` process with its data in `TMPDIR`.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -42,7 +43,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rainstorm");
 const MIB: usize = 1 << 20;
 const FILE_BYTES: usize = 64 * MIB;
-/// Of so many each of four nodes has a gigabyte.
+/// With this many files, each of the four nodes stores about a gigabyte.
 const FILES: usize = 20;
 
 #[tokio::main]
@@ -54,7 +55,7 @@ async fn main() -> Result<()> {
     for _ in 0..3 {
         workers.push(start(here, &["worker", "--join", &master]).await?.0);
     }
-    while stocks(here).await?.len() < 4 {}
+    while stored_bytes(here).await?.len() < 4 {}
     let store = RemoteStore::of_masters(vec![master], None)?;
     measure_rates(here, &store).await?.report()?;
     measure_repair(here, &store, workers.remove(0)).await
@@ -65,12 +66,12 @@ async fn start(here: &Path, arguments: &[&str]) -> Result<(Child, String)> {
     command.args(arguments).current_dir(here).env("RAINSTORM_LOG", "error");
     let mut process = command.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-    let line = lines.next_line().await?.ok_or("a node has ended")?;
+    let line = lines.next_line().await?.ok_or("a node has exited")?;
     Ok((process, line.replace("master ", "")))
 }
 
-/// Returns the bytes of each node that is not down; 0 where it does not answer.
-async fn stocks(here: &Path) -> Result<Vec<usize>> {
+/// Returns the stored bytes of each node that is not down, or 0 if it does not respond.
+async fn stored_bytes(here: &Path) -> Result<Vec<usize>> {
     SystemClock.sleep(Duration::from_millis(200)).await;
     let listed =
         Command::new(PROGRAM).args(["ring", "--format", "csv"]).current_dir(here).output().await?;
@@ -79,7 +80,7 @@ async fn stocks(here: &Path) -> Result<Vec<usize>> {
     Ok(rows.filter(|row| row[1] != "down").map(|row| row[5].parse().unwrap_or(0)).collect())
 }
 
-/// MB/s of each round, by what was done.
+/// The throughput of each round in MB/s, by operation.
 #[derive(Default)]
 struct Rates(BTreeMap<&'static str, Vec<f64>>);
 
@@ -168,10 +169,10 @@ fn loopback(content: &[u8]) -> Result<()> {
 
 async fn measure_repair(here: &Path, store: &RemoteStore, mut lost: Child) -> Result<()> {
     lost.kill().await?;
-    let had: usize = stocks(here).await?.iter().sum();
-    while stocks(here).await?.len() == 4 {}
+    let had: usize = stored_bytes(here).await?.iter().sum();
+    while stored_bytes(here).await?.len() == 4 {}
     let (began, mut reads) = (Instant::now(), 0);
-    while stocks(here).await?.iter().any(|bytes| *bytes < FILES * FILE_BYTES) {
+    while stored_bytes(here).await?.iter().any(|bytes| *bytes < FILES * FILE_BYTES) {
         get(store, reads % FILES).await?;
         reads += 1;
     }
@@ -182,7 +183,7 @@ async fn measure_repair(here: &Path, store: &RemoteStore, mut lost: Child) -> Re
     )?)
 }
 
-/// A gRPC service that answers with a file's worth of bytes from memory, by tonic's defaults.
+/// A baseline gRPC service with tonic's defaults. It streams one file's size from memory.
 #[derive(Clone)]
 struct Plain;
 

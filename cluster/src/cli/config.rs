@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_setting_is_refused_by_name() {
+    fn invalid_keys_and_values_are_reported_by_name() {
         for (text, message) in [
             ("slot = 3", "a.toml: unknown setting 'slot'; did you mean 'slots'?"),
             ("[worker]\nworkers = 3", "a.toml: [worker] unknown setting 'workers'"),

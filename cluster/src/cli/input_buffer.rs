@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn all_lines_come_in_their_order_and_the_last_one_can_be_gone_on_with() {
+    fn lines_keep_their_order_and_the_last_stays_editable() {
         let mut ahead = typed("SELECT\t1;\r2\u{7f}3\u{a}wrong\u{15}right\r\u{7f}SEL");
         ahead.add(Event::Paste("ECT 4;\r\nSELECT".to_owned()));
         assert_eq!(lines(&mut ahead), ["SELECT\t1;\n", "3\n", "right\n", "SELECT 4;\n"]);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_where_a_line_would_begin() {
+    fn ctrl_d_ends_the_input_only_at_the_start_of_a_line() {
         assert_eq!(lines(&mut typed("a\u{4};\r\u{4}b\r")), ["a;\n", "(end)", "b\n"]);
     }
 }

@@ -19,7 +19,7 @@ fn without_a_command_it_is_sql() {
 }
 
 #[test]
-fn the_cluster_may_be_said_before_the_command() {
+fn target_flags_may_precede_the_command() {
     let read = |line: &str| Arguments::read(line.split(' ').map(OsString::from)).unwrap();
     for line in ["--data d run a.sql", "--data=d run a.sql", "run a.sql --data d"] {
         let Some(Command::Run(run)) = read(&format!("rainstorm {line}")).command else {

@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_of_a_thing_is_no_plural() {
+    fn a_count_of_one_is_singular() {
         assert_eq!((&*count(1, "slot"), &*count(2, "worker")), ("1 slot", "2 workers"));
     }
 }

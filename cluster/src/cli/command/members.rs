@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_of_80_places_shows_each_node_in_a_line() {
+    fn each_node_fits_one_line_of_80_columns() {
         let member = |name: &str, roles: &[&str]| MemberStatus {
             name: name.into(),
             uuid: "00000000-0000-0000-0000-000000000001".into(),

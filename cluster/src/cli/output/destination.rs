@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_told_with_the_file() {
+    fn a_write_error_names_the_file() {
         let mut out = Destination::default();
         out.redirect(Some(Path::new("/dev/full"))).unwrap();
         let error = out.write_all(b"a").unwrap_err().to_string();

@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn only_rows_that_wait_for_the_last_one_leave_the_screen_to_progress() {
+    fn only_folded_results_are_not_streamed() {
         let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int64, false)]));
         let at_once = |format, bounded, retracts| {
             let started = RowsStarted { visible: 1, bounded, retracts, ..RowsStarted::default() };

@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_no_table() {
+    fn rows_that_do_not_fit_get_no_table_layout() {
         let long = "0123456789";
         let rows = rows(&["a", "b", "c", "d"], &[long, long, long, long], 1);
         assert!(Table::new(&rows.schema(), &rows, Some(24)).expect("printable").is_none());

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_told_from_sql() {
+    fn commands_are_distinguished_from_sql() {
         let describe = |with_definition| Input::Describe { name: "flights", with_definition };
         assert_eq!(Input::parse(" SELECT 1; "), Input::Sql("SELECT 1;"));
         for tables in ["\\d", "\\dt", ".tables", "\\d;"] {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn sql_goes_on_until_its_semicolon_and_commands_do_not() {
+    fn only_sql_needs_a_semicolon() {
         assert!(
             Input::is_command("\\d t") && Input::is_command("quit") && Input::is_command("help")
         );

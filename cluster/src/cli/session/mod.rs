@@ -197,7 +197,7 @@ impl<'a> Session<'a> {
         let answered =
             wait(self.context, &mut self.keys, self.saved.save(&mut self.connection, text));
         if answered {
-            // Settings of the command line are part of the session now, and hold until SET changes them.
+            // The flags' settings are now part of the session, and last until SET changes them.
             self.request.settings.clear();
         } else if outcome == Outcome::Failed {
             write_stderr("note: the statement is not retried; it may have taken effect\n");

@@ -42,7 +42,7 @@ impl SavedSession {
         Self { name, state: None, unsaved: Vec::new() }
     }
 
-    /// Makes sure that `reached` is the leader and has the session.
+    /// Makes sure that `connection` is to the leader, and that the leader has the session.
     ///
     /// # Errors
     /// If no leader answers in time, or a part of the session is lost.

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_get_goes_on_with_what_is_undamaged_and_of_the_same_version() {
+    async fn a_download_resumes_only_from_an_intact_prefix_of_the_same_version() {
         for (is_damaged, is_replaced, expected) in
             [(false, false, "HALF done"), (true, false, "half done"), (false, true, "other")]
         {

@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn files_and_directories_get_to_other_paths() {
+    async fn files_and_directories_are_copied_and_moved() {
         let store = InMemory::new();
         for path in ["d/1", "d/e/2", "f"] {
             store.put(&Path::from(path), path.to_owned().into()).await.unwrap();

@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_of_80_places_shows_ids_whole() {
+    fn ids_fit_an_80_column_terminal() {
         let job = |id: &str, name: &str, error: &str| Job {
             id: id.into(),
             name: name.into(),

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_get_all_that_is_known() {
+    fn json_has_all_fields() {
         let json = shown(LogFormat::Json, &[]);
         let line: Value = serde_json::from_str(json.lines().next().unwrap()).unwrap();
         assert_eq!(line["ts"], "2001-02-03T04:05:06.123456Z");
