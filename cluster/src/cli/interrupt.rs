@@ -57,7 +57,8 @@ impl Interrupt {
                 tokio::select! {
                     _ = interrupts.recv() => {
                         if pressed.current.load(Ordering::Relaxed) > 0 {
-                            let _ = tokio::time::timeout(EXIT_DELAY, pressed.exit_delays.closed()).await;
+                            let delays_ended = pressed.exit_delays.closed();
+                            let _ = tokio::time::timeout(EXIT_DELAY, delays_ended).await;
                         }
                         pressed.press();
                     }
@@ -96,8 +97,8 @@ impl Interrupt {
         self.presses.send_modify(|presses| *presses += 1);
     }
 
-    /// Briefly holds back a second SIGINT until the returned value is dropped, so that the first one
-    /// can print its output. `timeout -s INT` sends two signals at once.
+    /// Briefly holds back a second SIGINT until the returned value is dropped, so that the first
+    /// one can print its output. `timeout -s INT` sends two signals at once.
     pub(crate) fn delay_exit(&self) -> watch::Receiver<()> {
         self.exit_delays.subscribe()
     }

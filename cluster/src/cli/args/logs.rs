@@ -128,7 +128,8 @@ pub(crate) struct NodeLogs {
     #[arg(long = "log-format", default_value = "text")]
     format: LineFormat,
     /// How long to keep log lines
-    #[arg(long = "log-retention", value_name = "DURATION", default_value = "7 d", value_parser = duration)]
+    #[arg(long = "log-retention", value_name = "DURATION", default_value = "7 d")]
+    #[arg(value_parser = duration)]
     retention: Duration,
     /// Maximum compressed size of the log, on this node and again in its archive in SDFS
     #[arg(long = "log-size", default_value = "1 gb", value_parser = size)]

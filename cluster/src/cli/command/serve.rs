@@ -88,7 +88,7 @@ pub(crate) async fn worker(arguments: Worker, context: &Context) -> Result<()> {
     let refused = tokio::select! {
         end = wait_for_end(&mut operation, end_with_stdin) => {
             if end == StopReason::Signal {
-                write_stderr("moving tasks to other workers; interrupt again to exit immediately\n");
+                write_stderr("moving tasks to other workers; interrupt again to exit now\n");
                 node.drain().await;
                 node.hand_over_files().await;
             }
@@ -148,8 +148,8 @@ pub(crate) fn check_listen(
     advertise.map_or(Ok(()), check_address)?;
     if !listen.ip().is_loopback() && context.key.is_none() {
         return Err(CliError::new(format!(
-            "refusing to listen on {listen}: without a cluster key (--cluster-key-file, see `rainstorm \
-             key`) only loopback addresses such as 127.0.0.1:{} are allowed",
+            "refusing to listen on {listen}: without a cluster key (--cluster-key-file, see \
+             `rainstorm key`) only loopback addresses such as 127.0.0.1:{} are allowed",
             listen.port()
         )));
     }

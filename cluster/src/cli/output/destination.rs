@@ -87,10 +87,10 @@ impl Destination {
 impl Write for Destination {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some((path, file)) = &mut self.file {
-            let told = |error: io::Error| {
+            let with_path = |error: io::Error| {
                 io::Error::new(error.kind(), format!("cannot write {}: {error}", path.display()))
             };
-            return file.write_all(bytes).map(|()| bytes.len()).map_err(told);
+            return file.write_all(bytes).map(|()| bytes.len()).map_err(with_path);
         }
         match &mut self.pages {
             Some(pages) => pages.write(escape::bytes(bytes).as_bytes()).map(|_| bytes.len()),

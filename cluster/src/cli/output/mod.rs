@@ -328,7 +328,7 @@ pub(crate) fn format_with_width(rows: &RecordBatch, format: Format, width: usize
     final_text(format, rows, Some(width), Expanded::Auto).expect("printable")
 }
 
-/// Writes text to standard output, through a pager where it is longer than the screen.
+/// Writes text to standard output, through a pager if it is longer than the screen.
 ///
 /// # Errors
 /// `OutputClosed` if the reader has closed it.

@@ -52,7 +52,7 @@ fn decided_length(bytes: &[u8]) -> usize {
 /// Writes results to standard output. They are escaped only if it is a terminal.
 ///
 /// # Errors
-/// `OutputClosed` if nobody reads it any more.
+/// `OutputClosed` if the reader has closed it.
 pub(crate) fn write_results(bytes: &[u8]) -> Result<(), CliError> {
     write_stdout(bytes).map_err(write_failed)
 }

@@ -1,8 +1,8 @@
 //! Keeps a session alive across changes of leader.
 //!
-//! The client saves a copy of the session's state after each statement. Before the next statement it
-//! makes sure that it talks to the leader, and that the leader has the session. A statement is sent
-//! only once, so none runs twice.
+//! The client saves a copy of the session's state after each statement. Before the next statement
+//! it makes sure that it talks to the leader, and that the leader has the session. A statement is
+//! sent only once, so none runs twice.
 
 use std::time::Duration;
 

@@ -107,11 +107,12 @@ pub(super) async fn open(target: &FsTarget, creates: bool, context: &Context) ->
     }
     open_offline(&target.data).await?.ok_or_else(|| {
         CliError::new(format!(
-            "{} belongs to a cluster of several nodes and cannot be read offline: start the masters \
-             and use --master HOST:PORT; if a quorum is lost, see `rainstorm masters recover`",
+            "{} belongs to a cluster of several nodes and cannot be read offline: start the \
+             masters and use --master HOST:PORT; if a quorum is lost, see \
+             `rainstorm masters recover`",
             target.data.display()
         ))
-})
+    })
 }
 
 /// Opens the files in a data directory that no process holds. Returns `None` unless it belongs to a

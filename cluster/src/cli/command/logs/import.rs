@@ -54,9 +54,9 @@ async fn import_all(arguments: &Import, context: &Context) -> Result<()> {
     let mut client = LogsClient::new(connection);
     for file in &arguments.files {
         let lines = import_file(file, &arguments.format, &mut client).await?;
-        let told =
+        let summary =
             format!("{}: {lines} lines imported into the log of {}\n", file.display(), node.name);
-        write_results(told.as_bytes())?;
+        write_results(summary.as_bytes())?;
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ mod tests {
     fn times_are_absolute_of_today_or_ago() {
         // 2001-02-03 04:05:06 UTC.
         let now_us = 981_173_106_000_000;
-        let told = |text| {
+        let parsed = |text| {
             let time = DateTime::from_timestamp_micros(parse(text, now_us)?)?;
             Some(time.format("%Y-%m-%d %H:%M:%S%.f").to_string())
         };
@@ -49,10 +49,10 @@ mod tests {
             ("2001-01-31", "2001-01-31 00:00:00"),
             ("03:04", "2001-02-03 03:04:00"),
         ] {
-            assert_eq!(told(text).as_deref(), Some(time), "{text}");
+            assert_eq!(parsed(text).as_deref(), Some(time), "{text}");
         }
         for text in ["", "yesterday", "25:00", "2001-02-30", "-5m"] {
-            assert_eq!(told(text), None, "{text}");
+            assert_eq!(parsed(text), None, "{text}");
         }
     }
 }
