@@ -300,7 +300,7 @@ async fn open_channel(address: &str, context: &Context) -> Result<Connection> {
     check_address(address)?;
     let endpoint = dial::endpoint(address, &Caller::of_command(context.key.clone()))
         .map_err(|_| CliError::new(format!("invalid address '{address}': expected HOST:PORT")))?;
-    endpoint.open_channel().await.map(limited).map_err(|error| {
+    endpoint.connect().await.map(limited).map_err(|error| {
         let message = format!("cannot reach a node at {address}");
         match dial::key_trouble(&error) {
             Some(trouble) => CliError::new(format!("{message}: {trouble}")),
