@@ -35,6 +35,8 @@ mod session;
 mod sql_errors;
 mod stderr;
 mod terminal;
+#[cfg(test)]
+mod tests;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
