@@ -20,7 +20,7 @@ async fn files_are_kept_between_commands() {
     std::fs::write(here.join("big.csv"), &content).unwrap();
     let ran = run(here, &["fs", "ls"]).await;
     assert_eq!(ran.code, Some(1));
-    assert!(ran.stderr.contains("there is no data directory"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("does not exist: specify --data DIR"), "{}", ran.stderr);
     for arguments in [&["fs", "put", "big.csv", "/in/"], &["fs", "put", "big.csv", "/in/x.csv"]] {
         let ran = run(here, arguments).await;
         assert_eq!((ran.code, &*ran.stderr), (Some(0), ""));
@@ -54,27 +54,27 @@ async fn directories_are_told_from_files() {
     }
     for (arguments, told) in [
         (&["cat", "/d"][..], "/d is a directory"),
-        (&["mv", "/d/x", "/d/y/x"], "/d/y is a file and no directory"),
-        (&["put", "x", "/d/y/"], "/d/y is a file and no directory"),
-        (&["append", "x", "/d/y/z/x"], "/d/y is a file and no directory"),
+        (&["mv", "/d/x", "/d/y/x"], "/d/y is a file, not a directory"),
+        (&["put", "x", "/d/y/"], "/d/y is a file, not a directory"),
+        (&["append", "x", "/d/y/z/x"], "/d/y is a file, not a directory"),
         (&["stat", "/d"], "/d is a directory"),
-        (&["get", "/d"], "/d is a directory: copy it and all that is in it with -r"),
-        (&["ls", "/nosuch"], "there is no file or directory /nosuch"),
+        (&["get", "/d"], "/d is a directory: use -r to copy it and its contents"),
+        (&["ls", "/nosuch"], "no such file or directory: /nosuch"),
         (&["cat", "/x*"], "no file or directory matches '/x*'"),
-        (&["rm", "/d"], "/d is a directory: remove it and all that is in it with -r"),
+        (&["rm", "/d"], "/d is a directory: use -r to remove it and its contents"),
         (
             &["put", "-", "/d/"],
-            "'/d/' is a directory: name the file, for standard input has no name",
+            "'/d/' is a directory: specify a file name, because standard input has none",
         ),
         (&["get", "/d/x", "nowhere/x"], "directory nowhere does not exist"),
-        (&["ls", "--data", "x"], "x is a file and no data directory"),
+        (&["ls", "--data", "x"], "x is a file, not a data directory"),
         (
             &["rm", "-r", "/"],
-            "/jobs is where the cluster keeps what it needs: remove it with --force",
+            "/jobs holds the cluster's system data: use --force to remove it",
         ),
         (
             &["rm", "-r", "jobs/a"],
-            "/jobs/a is where the cluster keeps what it needs: remove it with --force",
+            "/jobs/a holds the cluster's system data: use --force to remove it",
         ),
     ] {
         let ran = run(here, &[&["fs"][..], arguments].concat()).await;
@@ -232,12 +232,12 @@ async fn a_transfer_that_would_lose_a_file_or_stop_halfway_changes_nothing() {
         ("mv /a/x /c/x /dest", "/a/x and /c/x/y both need the name /dest/x"),
         ("put local/a/x local/b/x /dest", "local/a/x and local/b/x both need the name /dest/x"),
         ("get /a/w /a/x /b/x out", "/a/x and /b/x both need the name out/x"),
-        ("mv /a/w /b/x /b", "/b/x is /b/x itself, or in it"),
-        ("mv /b /a /a/inner", "/a/inner/a is /a itself, or in it"),
+        ("mv /a/w /b/x /b", "cannot copy or move /b/x into itself, /b/x"),
+        ("mv /b /a /a/inner", "cannot copy or move /a into itself, /a/inner/a"),
         ("mv /a /a/x /new/", "/a/x would be moved twice"),
         ("cp -r /n/n /", "/n/n/n/x would replace /n/n/x, which is a source too"),
         ("mv /a /dest", "/a/x would replace /dest/a/x"),
-        ("mv /a/w /nosuch /dest", "there is no file or directory /nosuch"),
+        ("mv /a/w /nosuch /dest", "no such file or directory: /nosuch"),
         ("mv /a/w /a/x /c", "/c/x is a directory"),
         ("put local/a/w nosuch /dest", "read nosuch"),
     ];
@@ -256,15 +256,15 @@ async fn system_data_changes_only_with_force() {
     let directory = with_files(&[&system[..], &["in/default", "members/a.csv"]].concat()).await;
     let here = directory.path();
     let refused = [
-        ("rm -r /*", "/_logs is where the cluster keeps"),
-        ("rm -r /in /members", "/members is where the cluster keeps"),
-        ("mv /in /_logs /old/", "/_logs is where the cluster keeps"),
-        ("mv /jobs/j /old", "/jobs/j is where the cluster keeps"),
-        ("mv /in/default /catalog", "/catalog/default is where the cluster keeps"),
-        ("cp /in/* /members/admin-states", "/members/admin-states is where the cluster keeps"),
-        ("put -r local/in local/catalog /", "/catalog/default is where the cluster keeps"),
-        ("put local/in/default /jobs/k/submitted", "/jobs/k/submitted is where the cluster keeps"),
-        ("append - sdfs:///jobs/j/steps/1/head", "/jobs/j/steps/1/head is where the cluster keeps"),
+        ("rm -r /*", "/_logs holds the cluster's system data"),
+        ("rm -r /in /members", "/members holds the cluster's system data"),
+        ("mv /in /_logs /old/", "/_logs holds the cluster's system data"),
+        ("mv /jobs/j /old", "/jobs/j holds the cluster's system data"),
+        ("mv /in/default /catalog", "/catalog/default holds the cluster's system data"),
+        ("cp /in/* /members/admin-states", "/members/admin-states holds the cluster's system data"),
+        ("put -r local/in local/catalog /", "/catalog/default holds the cluster's system data"),
+        ("put local/in/default /jobs/k/submitted", "/jobs/k/submitted holds the cluster's system data"),
+        ("append - sdfs:///jobs/j/steps/1/head", "/jobs/j/steps/1/head holds the cluster's system data"),
     ];
     check_refused(here, &refused).await;
 

@@ -90,7 +90,7 @@ async fn a_node_that_is_killed_has_said_what_it_said() {
 
     let ran = logs(here, &["--node", "one"], |stdout| stdout.contains("node starts")).await;
     assert_eq!(ran.stdout.matches("node starts").count(), 1, "{}", ran.stdout);
-    assert_eq!(ran.stderr, "note: one is gone: its lines are from the cluster's files\n");
+    assert_eq!(ran.stderr, "note: one is gone: its lines come from the archive\n");
     assert_eq!(ran.code, Some(0));
     // Who follows it has seen each line once, whoever answered.
     interrupt(&follower).await;
@@ -109,7 +109,7 @@ async fn a_node_that_is_killed_has_said_what_it_said() {
     signal(&two, "-STOP").await;
     let ran = run(here, &["logs", "--node", "two"]).await;
     assert_eq!(ran.code, Some(2), "{}", ran.stderr);
-    assert!(ran.stderr.starts_with("warning: lines of two may be missing: "), "{}", ran.stderr);
+    assert!(ran.stderr.starts_with("warning: lines from two may be missing: "), "{}", ran.stderr);
 }
 
 #[tokio::test]
@@ -122,8 +122,8 @@ async fn logs_are_read_where_no_cluster_runs() {
     let ran = run(here, &["logs", "--grep", "node (starts|ends)", "--fields", "message"]).await;
     assert_eq!((&*ran.stdout, &*ran.stderr), ("node starts\nnode ends\n", ""));
     for (arguments, told) in [
-        (["--grep", "a(b"], "error: bad --grep: unclosed group at character 2\n"),
-        (["--since", "soon"], "error: bad --since 'soon': expected a time such as"),
+        (["--grep", "a(b"], "error: invalid --grep: unclosed group at character 2\n"),
+        (["--since", "soon"], "error: invalid --since 'soon': expected a time such as"),
     ] {
         let ran = run(here, &["logs", arguments[0], arguments[1]]).await;
         assert!(ran.code == Some(1) && ran.stderr.starts_with(told), "{}", ran.stderr);

@@ -67,7 +67,7 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     assert!(stderr.contains("its name is that of the node at"), "{stderr}");
     refused(here, &[], &["two", "127.0.0.1:", "its name is that of the node at"]).await;
     let ran = run(here, &["drain", "three"]).await;
-    assert!(ran.stderr.contains("there is no node three; there are m, one, two"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("node three does not exist; the nodes are m, one, two"), "{}", ran.stderr);
     assert_eq!(run(here, &["drain", "one"]).await.code, Some(0));
     assert_eq!(run(here, &["maintenance", "m", "1 min"]).await.code, Some(0));
     // Whichever node is asked.
@@ -108,7 +108,7 @@ async fn nodes_join_by_any_member_and_are_known_as_they_are() {
     let ran = run(here, &["jobs", "--master", &by_two]).await;
     assert!(
         ran.stderr.contains(
-            "knows no master that leads, for which most masters have to be there: m is left"
+            "knows of no leader; an election needs a quorum of the masters: m is left"
         ),
         "{}",
         ran.stderr
@@ -146,11 +146,11 @@ async fn nothing_is_done_about_the_silence_of_a_node_under_maintenance() {
     signal(&two, "-CONT").await;
     state("alive").await;
     let told = job().await;
-    assert!(told.contains("| running |") && !told.contains("started again"), "{told}");
+    assert!(told.contains("| running |") && !told.contains("; recent causes:"), "{told}");
     signal(&two, "-STOP").await;
     state("dead").await;
     assert_eq!(run(here, &["maintenance", "two", "0"]).await.code, Some(0));
-    while !job().await.contains("started again") {}
+    while !job().await.contains("; recent causes:") {}
 }
 
 #[tokio::test]

@@ -125,7 +125,7 @@ async fn an_interrupt_ends_the_query_and_drops_what_was_typed_before_it() {
     prompt.press("SELECT n FROM endless;\r").await;
     prompt.shows("------").await;
     prompt.press("SELECT 'a' || 'b';\r\u{3}SELECT 'c' || 'd';\r").await;
-    prompt.shows("note: 1 line was typed ahead and dropped").await;
+    prompt.shows("note: 1 pending input line was discarded").await;
     prompt.shows(" cd\r\n").await;
     assert!(!prompt.seen.contains(" ab\r\n"), "{}", prompt.seen);
     prompt.press("quit\r").await;

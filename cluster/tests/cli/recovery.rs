@@ -38,7 +38,7 @@ fn identity(quorum: &Quorum, name: &str, field: &str) -> String {
 async fn init_begins_a_cluster_once_and_foreign_directories_do_not_join_it() {
     let mut quorum = Quorum::new();
     let printed = quorum.succeeds("init --data a").await;
-    quorum.fails("init --data a", &format!("belongs to {} already", printed.trim())).await;
+    quorum.fails("init --data a", &format!("already belongs to {}", printed.trim())).await;
     quorum.start("a").await;
     assert_eq!(printed, format!("cluster {}\n", identity(&quorum, "a", "cluster_id")));
     assert!(quorum.succeeds("ring --format csv --data a").await.contains("\na,active,"));
@@ -113,7 +113,7 @@ async fn a_survivor_is_recovered_and_masters_that_were_given_up_do_not_outvote_i
     quorum.put("lost", 1).await;
     quorum.kill("a").await;
     quorum.kill("b").await;
-    quorum.fails("fs ls --data c", "is one of several nodes").await;
+    quorum.fails("fs ls --data c", "cannot be read offline").await;
     assert!(quorum.succeeds("logs --data c").await.contains("node starts"));
     quorum.fails("masters recover --data c", "has the log up to term").await;
     quorum.succeeds("masters recover --force --data c").await;
@@ -143,11 +143,11 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
     assert!(
         quorum.succeeds("masters backup saved --data a").await.contains("of which 1 need chunks")
     );
-    quorum.fails("masters backup saved --data a", "exists already").await;
+    quorum.fails("masters backup saved --data a", "already exists").await;
     quorum.put("later", 1).await;
     quorum.kill("a").await;
 
-    quorum.fails("masters restore saved --data a", "has a log that is whole").await;
+    quorum.fails("masters restore saved --data a", "has an intact log").await;
     damage(&quorum, "a", "log-");
     quorum.fails("master --listen 127.0.0.1:0 --data a", "has lost its log").await;
     quorum.succeeds("masters restore saved --data a").await;
@@ -159,7 +159,7 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
     assert_eq!(quorum.succeeds("fs cat /small --data new").await, "small");
     assert_eq!(identity(&quorum, "new", "cluster_id"), identity(&quorum, "a", "cluster_id"));
     quorum.succeeds("init --data other").await;
-    quorum.fails("masters restore saved --data other", "belongs to another cluster").await;
+    quorum.fails("masters restore saved --data other", "belongs to a different cluster").await;
     flip_bit(&quorum.path("saved"));
     quorum.fails("masters restore saved --data newer", "saved is damaged").await;
 }

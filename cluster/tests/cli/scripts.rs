@@ -123,7 +123,7 @@ async fn changes_that_do_not_fit_are_told_at_the_end() {
     let rows = "op,k,n\n+I,1,1\n+I,1,2\n-D,2,3\n";
     let place = directory(&[("keep.sql", script), ("changes.csv", rows)]);
     let ran = run(place.path(), &["run", "keep.sql"]).await;
-    for told in ["1 retraction had no row to take back", "1 key had several rows"] {
+    for told in ["1 retraction matched no row", "1 key had several rows"] {
         assert!(ran.stderr.contains(told), "{}", ran.stderr);
     }
 }

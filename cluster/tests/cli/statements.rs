@@ -166,7 +166,7 @@ async fn an_answer_that_breaks_off_is_no_success() {
     let (address, _) = start(vec![job_started()], Then::End, false).await;
     let ran = run(directory.path(), &["run", "flights.sql", "--master", &address]).await;
     assert_eq!(ran.code, Some(1));
-    assert!(ran.stderr.contains("ended the answer early"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("closed the result stream"), "{}", ran.stderr);
 }
 
 #[tokio::test]
@@ -174,7 +174,7 @@ async fn missing_files_and_masters_are_named() {
     let directory = script();
     let ran = run(directory.path(), &["run", "nothing.sql"]).await;
     assert_eq!(ran.code, Some(1));
-    assert!(ran.stderr.starts_with("error: read nothing.sql\n  caused by: "), "{}", ran.stderr);
+    assert!(ran.stderr.starts_with("error: cannot read nothing.sql\n  caused by: "), "{}", ran.stderr);
     let address = {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.local_addr().unwrap().to_string()
