@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use datafusion::common::internal_err;
 use datafusion::error::Result;
 use rainstorm_engine::graph::{
-    ChangelogMode, Facts, JobGraph, Needs, OperatorNode, Origins, Partitioning, SinkSpec,
-    SinkTarget, Stage,
+    ChangelogMode, ColumnOrigins, Facts, JobGraph, OperatorNode, Partitioning,
+    RequiredDistribution, SinkSpec, SinkTarget, Stage,
 };
 
 /// Which rows of a stage are in the same subtask.
@@ -104,14 +104,16 @@ fn arriving(graph: &JobGraph, stage: &Stage, leaving: &[Colocation]) -> Vec<Colo
 fn passed(operator: &OperatorNode, ports: &[Colocation]) -> Option<Colocation> {
     let (first, Facts { needs, origins, .. }) = (ports.first()?, operator.spec.facts());
     let is_met = match needs {
-        Needs::Nothing => true,
-        Needs::Keys(keys) => first.has_equal(&keys),
-        Needs::Partners(on) => are_partners_together(ports, &on),
-        Needs::WholeTable => matches!(ports.get(1)?, Colocation::All | Colocation::Everywhere),
+        RequiredDistribution::Nothing => true,
+        RequiredDistribution::Keys(keys) => first.has_equal(&keys),
+        RequiredDistribution::Partners(on) => are_partners_together(ports, &on),
+        RequiredDistribution::WholeTable => {
+            matches!(ports.get(1)?, Colocation::All | Colocation::Everywhere)
+        }
     };
     let from = match origins {
-        Origins::Moved(from) => from,
-        Origins::InPlaceBut(gone) => {
+        ColumnOrigins::Moved(from) => from,
+        ColumnOrigins::InPlaceBut(gone) => {
             let stays = |column| (!gone.contains(&column)).then_some(column);
             (0..operator.inputs[0].fields().len()).map(stays).collect()
         }
