@@ -9,50 +9,26 @@
 //! - [`query`], [`pattern`]: what is looked for; [`grams`], [`sieve`]: what leaves out blocks and lines without it
 //! - [`search`]: finds it, in order
 
-mod archive;
-mod background;
-mod block;
-mod capture;
 pub mod distributed;
-mod files;
-mod format;
-mod grams;
-mod journal;
-mod lines;
-mod number;
-mod pattern;
-mod query;
-mod queue;
+mod ingest;
 mod record;
 mod search;
-mod segment;
-mod sieve;
-mod stamp;
+mod storage;
 #[cfg(test)]
 mod tests;
-mod writer;
+mod varint;
 
-pub use archive::Keeper;
-pub(crate) use archive::{Archived, archived};
-pub use capture::Capture;
-pub use capture::log_panics;
-pub use files::Follower;
-pub use files::LogFiles;
-pub use format::LineFormat;
-pub use journal::AtRest;
-pub use journal::Config;
-pub use journal::Journal;
-pub use lines::LineBuffer;
-pub(crate) use pattern::{BadPattern, Pattern};
-pub use query::OPERATOR_SEPARATOR;
-pub(crate) use query::{Query, Selection};
-pub use queue::Queue;
-pub use record::Level;
-pub use record::Record;
-pub use record::Text;
+pub use ingest::capture::{Capture, log_panics};
+pub use ingest::follow::{Follower, LogFiles};
+pub use ingest::format::LineFormat;
+pub use ingest::lines::LineBuffer;
+pub use ingest::queue::Queue;
+pub use ingest::writer::Writer;
+pub use record::{Level, Record, Text};
 pub use search::Found;
-pub(crate) use search::{Outcome, Part, Search};
-pub use writer::Writer;
+pub use search::query::OPERATOR_SEPARATOR;
+pub use storage::archive::Keeper;
+pub use storage::journal::{AtRest, Config, Journal};
 
 /// The directory of a node's log in that of its data.
 pub const DIRECTORY: &str = "logs";

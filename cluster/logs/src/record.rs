@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 
-use crate::number::{Reader, put};
+use crate::varint::{Reader, put};
 
 /// Bytes of a message or of a value; of what is longer the beginning is kept.
 const PART_BYTES_MAX: usize = 64 << 10;

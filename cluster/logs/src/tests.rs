@@ -9,12 +9,13 @@ use proptest::option;
 use proptest::prelude::*;
 use regex::RegexBuilder;
 
-use crate::block::{Block, Builder};
-use crate::pattern::Pattern;
-use crate::query::{Query, Selection};
 use crate::record::{Level, Record, Text};
-use crate::search::{Found, Part, Search};
-use crate::segment::{self, Segment};
+use crate::search::pattern::Pattern;
+use crate::search::query::{Query, Selection};
+use crate::search::{Found, Search};
+use crate::storage::block::{Block, Builder};
+use crate::storage::part::Part;
+use crate::storage::segment::{self, Segment};
 
 /// Any record, of few words.
 pub(crate) fn record() -> impl Strategy<Value = Record> {

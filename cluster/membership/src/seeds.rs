@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::{Member, Role};
+use crate::member::{Member, Role};
 
 /// The addresses given with `--join`, and those of the masters that a node remembers.
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl Seeds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::NodeId;
+    use crate::member::NodeId;
 
     fn master(number: u128) -> Member {
         Member {

@@ -11,7 +11,8 @@ use tokio::task::JoinSet;
 use tonic::transport::Server;
 use uuid::Uuid;
 
-use crate::{Event, Gossip, Health, Member, Membership as _, NodeId, Role};
+use crate::Gossip;
+use crate::member::{Event, Health, Member, Membership as _, NodeId, Role};
 
 const CLUSTER: Uuid = Uuid::from_u128(7);
 

@@ -7,7 +7,8 @@ use rainstorm_base::format::{Format, NewerFormat};
 use rainstorm_proto::{log as proto, masters};
 use uuid::Uuid;
 
-use crate::{Ballot, Content, Entry, Group, Kind, Message, Position};
+use crate::message::{Content, Entry, Group, Kind, Message, Position};
+use crate::node::Ballot;
 
 const ENTRY_FORMAT: Format = Format::new("Raft entry", 1);
 

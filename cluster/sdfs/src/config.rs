@@ -10,6 +10,9 @@ use rainstorm_membership::MembershipRef;
 use rainstorm_net::dial::Caller;
 use uuid::Uuid;
 
+/// The most bytes that a chunk has.
+pub(crate) const CHUNK_BYTES: usize = 4 << 20;
+
 /// Memory for hot chunks in a client, and in a node unless it is said.
 pub(crate) const CACHE_BYTES: usize = 64 << 20;
 

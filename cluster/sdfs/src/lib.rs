@@ -13,45 +13,39 @@
 //! - [`SdfsStore`], [`RemoteStore`]: the `object_store` interface to them, here and over gRPC
 //! - [`FilesServer`]: the gRPC service
 
-mod append;
 mod chunks;
 mod client;
 mod config;
-mod draft;
 mod error;
+mod fs;
 mod log;
-mod masters;
+mod metadata;
 mod peers;
-mod reading;
-mod records;
 pub mod ring;
-mod sdfs;
 mod server;
 mod space;
-mod threads;
-mod upload;
-
 #[cfg(test)]
-mod simulated_disk;
+mod testing;
 #[cfg(test)]
 mod tests;
+mod threads;
 
-pub use append::APPEND_BYTES;
-pub use chunks::chunk::ChunkId;
-pub use chunks::own::Chunks;
-pub use chunks::service::ChunksServer;
-pub use chunks::wire::epoch as epoch_from_wire;
+pub use chunks::id::ChunkId;
+pub use chunks::node::Chunks;
+pub use chunks::wire::epoch_from_wire;
 pub use client::multipart::UPLOADS;
 pub use client::remote::RemoteStore;
 pub use client::routed::RoutedStore;
 pub use client::store::SdfsStore;
 pub use config::{Config, FileInfo, Masters};
 pub use error::{FsError, FsErrorKind};
+pub use fs::Sdfs;
+pub use fs::append::APPEND_BYTES;
 pub use log::backup::Backup;
 pub use log::replica::Lead;
 pub use log::stored::StoredLog;
-pub use masters::MastersServer;
-pub use records::history::Change;
-pub use sdfs::Sdfs;
-pub use server::FilesServer;
+pub use metadata::history::Change;
+pub use server::chunks::ChunksServer;
+pub use server::files::FilesServer;
+pub use server::masters::MastersServer;
 pub use space::is_full;

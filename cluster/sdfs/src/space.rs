@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rainstorm_base::disk::{Disk, Space};
 
-use crate::chunks::chunk::CHUNK_BYTES;
+use crate::config::CHUNK_BYTES;
 use crate::error::{FsError, Result};
 
 /// The share of a disk that is held back: one part in this many.
@@ -40,7 +40,7 @@ pub fn is_full(space: Space) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulated_disk::SimulatedDisk;
+    use crate::testing::SimulatedDisk;
 
     #[test]
     fn a_twentieth_of_a_disk_is_held_back_and_never_more_than_a_gibibyte() {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use uuid::Uuid;
 
 use super::source::{Answer, Source};
-use crate::Found;
+use crate::search::Found;
 
 /// What all sources have said before they were asked, in order.
 #[derive(Debug)]

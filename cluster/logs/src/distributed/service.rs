@@ -13,7 +13,9 @@ use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
 use super::wire;
-use crate::{Found, Journal, Outcome, Queue, Search};
+use crate::ingest::queue::Queue;
+use crate::search::{Found, Outcome, Search};
+use crate::storage::journal::Journal;
 
 /// Replies that may wait for whoever reads them.
 const REPLIES_WAITING: usize = 4;

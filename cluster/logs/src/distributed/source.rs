@@ -20,7 +20,10 @@ use tonic::{Status, Streaming};
 use uuid::Uuid;
 
 use super::wire;
-use crate::{Archived, AtRest, Found, Outcome, Part};
+use crate::search::{Found, Outcome};
+use crate::storage::archive::Archived;
+use crate::storage::journal::AtRest;
+use crate::storage::part::Part;
 
 /// How long a node may take to say who it is.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

@@ -11,7 +11,8 @@ use rainstorm_proto::membership::MemberStatus;
 use uuid::Uuid;
 
 use super::source::{NoAnswer, Source};
-use crate::{Archived, AtRest, archived};
+use crate::storage::archive::{Archived, archived};
+use crate::storage::journal::AtRest;
 
 /// All who may have lines: nodes, and the cluster's files.
 #[derive(Debug, Clone)]

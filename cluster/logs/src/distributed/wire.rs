@@ -2,7 +2,10 @@
 
 use rainstorm_proto::logs as proto;
 
-use crate::{BadPattern, Found, Level, Pattern, Query, Record, Search, Selection, Text};
+use crate::record::{Level, Record, Text};
+use crate::search::pattern::{BadPattern, Pattern};
+use crate::search::query::{Query, Selection};
+use crate::search::{Found, Search};
 
 /// Tells whether a request makes sense.
 ///

@@ -15,14 +15,14 @@
 //! - A node that hears nothing from anybody has itself to doubt: it accuses nobody.
 //! - Those that were given up are tried again now and then, so that a cluster that was cut in two heals.
 
-mod claims;
 mod config;
-mod inquiry;
-mod news;
+mod dissemination;
+mod member_list;
 mod packet;
-mod roster;
+mod probe;
 #[cfg(test)]
 mod simulation;
+mod updates;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,11 +35,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
 pub use self::config::Config;
-use self::inquiry::{Inquiry, Purpose};
-use self::news::News;
+use self::dissemination::News;
+use self::member_list::{Peer, Roster};
 pub use self::packet::{Claim, Incarnation, Kind, Packet, Update, boot_of};
-use self::roster::{Peer, Roster};
-use crate::{Event, Member};
+use self::probe::{Inquiry, Purpose};
+use crate::member::{Event, Member};
 
 /// How late a timer may be before the node takes it that it stood still.
 const PAUSE: Duration = Duration::from_millis(250);

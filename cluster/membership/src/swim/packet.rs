@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::Member;
+use crate::member::Member;
 
 /// Says which of the things that are told about a node is the newest. A node alone raises its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -31,19 +31,6 @@ impl Incarnation {
 #[must_use]
 pub fn boot_of(number: u64) -> u64 {
     number / ROUNDS
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_number_of_an_incarnation_grows_with_each_round_and_start() {
-        let number = |boot, round| Incarnation { boot, round }.number();
-        assert_eq!(number(3, 2), 3_000_002);
-        assert!(number(3, 2) < number(3, 3) && number(3, u32::MAX) < number(4, 0));
-        assert_eq!((boot_of(number(3, 0)), boot_of(number(3, u32::MAX))), (3, 3));
-    }
 }
 
 /// What is said of a node. Of one incarnation the later ones override those before them.
@@ -113,4 +100,17 @@ pub enum Kind {
     },
     /// Carries news alone.
     News,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_number_of_an_incarnation_grows_with_each_round_and_start() {
+        let number = |boot, round| Incarnation { boot, round }.number();
+        assert_eq!(number(3, 2), 3_000_002);
+        assert!(number(3, 2) < number(3, 3) && number(3, u32::MAX) < number(4, 0));
+        assert_eq!((boot_of(number(3, 0)), boot_of(number(3, u32::MAX))), (3, 3));
+    }
 }

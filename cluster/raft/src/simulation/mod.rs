@@ -13,7 +13,8 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
-use super::*;
+use crate::message::{Entry, Group, Index, Message, Position, Term};
+use crate::node::{Ballot, Config, Raft, Saved};
 
 /// How long all that runs may take to agree once nothing goes wrong any more.
 const PEACE: Duration = Duration::from_secs(10);

@@ -6,10 +6,11 @@
 use bytes::Bytes;
 use rainstorm_base::format::Format;
 
-use super::chunk::{CHUNK_BYTES, ChunkId};
-use super::own::Chunks;
+use super::id::ChunkId;
+use super::list::{ChunkList, ChunkRef, length_of};
+use super::node::Chunks;
+use crate::config::CHUNK_BYTES;
 use crate::error::{FsError, Result};
-use crate::records::record::{ChunkList, ChunkRef, length_of};
 
 /// The most chunks of content that a record names itself.
 pub(crate) const DIRECT_CHUNKS: usize = 3;

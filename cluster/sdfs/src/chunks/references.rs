@@ -6,8 +6,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::chunk::ChunkId;
-use crate::records::record::{ChunkList, ChunkRef};
+use super::id::ChunkId;
+use super::list::{ChunkList, ChunkRef};
 use crate::ring::inventory::comparison::{Answer, Summary};
 use crate::ring::inventory::{Held, Inventory};
 

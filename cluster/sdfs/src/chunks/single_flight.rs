@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use bytes::Bytes;
 use tokio::sync::OnceCell;
 
-use super::chunk::ChunkId;
+use super::id::ChunkId;
 use crate::error::Result;
 
 /// The reads that are under way.

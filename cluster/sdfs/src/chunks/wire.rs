@@ -5,12 +5,12 @@ use rainstorm_proto::chunks as proto;
 use rainstorm_raft::wire::bytes;
 use uuid::Uuid;
 
-use crate::records::record::ChunkRef;
+use super::list::ChunkRef;
 use crate::ring::chord::{Host, Message};
-use crate::ring::epoch::{Disk, Epoch, Node, State};
 use crate::ring::inventory::Digest;
 use crate::ring::inventory::comparison::{Answer, Summary};
 use crate::ring::keys::KeyRange;
+use crate::ring::layout::{Disk, Epoch, Node, State};
 
 pub(crate) fn epoch_to_wire(epoch: &Epoch) -> proto::Epoch {
     let node = |(uuid, node): (&Uuid, &Node)| proto::Node {
@@ -32,7 +32,7 @@ pub(crate) fn epoch_to_wire(epoch: &Epoch) -> proto::Epoch {
 }
 
 /// Reads an epoch, unless it is malformed or has a state that this release does not know.
-pub fn epoch(epoch: proto::Epoch) -> Option<Epoch> {
+pub fn epoch_from_wire(epoch: proto::Epoch) -> Option<Epoch> {
     let node = |node: proto::Node| {
         let state = match proto::State::try_from(node.state).ok()? {
             proto::State::Active => State::Active,

@@ -11,7 +11,7 @@ use tonic::Streaming;
 
 use super::remote::{RemoteStore, request_id};
 use super::wire::{change_from_proto, error, is_transient};
-use crate::Change;
+use crate::metadata::history::Change;
 
 impl RemoteStore {
     /// Adds up to 1 MiB at the end of a file, in one piece and exactly once, and makes the file where there is none.

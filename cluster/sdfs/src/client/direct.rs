@@ -13,13 +13,14 @@ use tokio::sync::Mutex;
 
 use super::remote::RemoteStore;
 use super::wire::failure;
-use crate::chunks::holders::{CONCURRENT_CHUNKS, Holders};
+use crate::chunks::id::ChunkId;
+use crate::chunks::list::{ChunkList, ChunkRef, cut};
+use crate::chunks::replicas::{CONCURRENT_CHUNKS, Holders};
+use crate::chunks::wire::epoch_from_wire;
 use crate::config::CACHE_BYTES;
 use crate::error::Result;
 use crate::peers::{Addresses, Peers};
-use crate::records::record::{ChunkList, ChunkRef, cut};
 use crate::threads::Threads;
-use crate::{ChunkId, epoch_from_wire};
 
 /// For how long it is believed where nodes are, or that they cannot be reached from here.
 const ADDRESSES_LIFETIME: Duration = Duration::from_secs(30);

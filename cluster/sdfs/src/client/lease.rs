@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::remote::{RemoteStore, request_id};
-use crate::draft::RENEW_INTERVAL;
+use crate::fs::staging::RENEW_INTERVAL;
 
 impl RemoteStore {
     /// Names chunks to the leader again and again, under the id of a request.

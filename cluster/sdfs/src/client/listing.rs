@@ -10,7 +10,7 @@ use rainstorm_proto::files as proto;
 use super::remote::RemoteStore;
 use super::store::meta;
 use super::wire::{error, info_from_proto};
-use crate::FileInfo;
+use crate::config::FileInfo;
 
 /// Files and directories in a page, unless the caller says how many.
 const PAGE_KEYS: usize = 1000;

@@ -17,9 +17,9 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Response;
 
 use super::remote::{RemoteStore, bad_answer, etag_of};
-use crate::chunks::holders::CONCURRENT_CHUNKS;
-use crate::records::record::{ChunkList, ChunkRef};
-use crate::upload::{Cut, Cutter};
+use crate::chunks::list::{ChunkList, ChunkRef};
+use crate::chunks::replicas::CONCURRENT_CHUNKS;
+use crate::fs::upload::{Cut, Cutter};
 
 /// Where the parts of uploads by id lie.
 pub const UPLOADS: &str = "_uploads";

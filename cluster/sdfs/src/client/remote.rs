@@ -28,12 +28,11 @@ use super::direct::Ring;
 use super::multipart::RemoteUpload;
 use super::puts::PutCalls;
 use super::store::meta;
-use super::wire::{
-    attributes_to_proto, error, get_to_proto, info_from_proto, is_transient, outcome_unknown,
-};
+use super::wire::{error, get_to_proto, info_from_proto, is_transient, outcome_unknown};
+use crate::chunks::node::Chunks;
+use crate::config::FileInfo;
 use crate::error::{FsError, FsErrorKind};
-use crate::records::record::etag_text;
-use crate::{Chunks, FileInfo};
+use crate::metadata::record::{attributes_to_proto, etag_text};
 
 type GetPart = proto::get_reply::Part;
 

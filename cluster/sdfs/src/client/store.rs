@@ -15,12 +15,13 @@ use object_store::{
 };
 
 use super::attributes;
+use crate::config::FileInfo;
 use crate::error::FsError;
-use crate::records::command::{Condition, RequestId};
-use crate::records::map::DirectoryListing;
-use crate::records::record::etag_text;
-use crate::upload::{PutTarget, Upload};
-use crate::{FileInfo, Sdfs};
+use crate::fs::Sdfs;
+use crate::fs::upload::{PutTarget, Upload};
+use crate::metadata::command::{Condition, RequestId};
+use crate::metadata::map::DirectoryListing;
+use crate::metadata::record::etag_text;
 
 /// The files of this process's node. Etags are unique per write; an update of a file that is
 /// missing is `Precondition`; deleting one that is missing succeeds.

@@ -7,20 +7,10 @@ use prost::Message as _;
 use rainstorm_proto::files as proto;
 use tonic::{Code, Status};
 
+use crate::config::FileInfo;
 use crate::error::{FsError, FsErrorKind};
-use crate::{Change, FileInfo};
-
-pub(crate) fn attributes_to_proto(attributes: &[(String, String)]) -> Vec<proto::Attribute> {
-    let attribute = |(name, value): &(String, String)| proto::Attribute {
-        name: name.clone(),
-        value: value.clone(),
-    };
-    attributes.iter().map(attribute).collect()
-}
-
-pub(crate) fn attributes_from_proto(attributes: Vec<proto::Attribute>) -> Vec<(String, String)> {
-    attributes.into_iter().map(|attribute| (attribute.name, attribute.value)).collect()
-}
+use crate::metadata::history::Change;
+use crate::metadata::record::{attributes_from_proto, attributes_to_proto};
 
 pub(crate) fn info_to_proto(info: &FileInfo) -> proto::FileInfo {
     proto::FileInfo {

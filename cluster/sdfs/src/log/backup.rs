@@ -13,10 +13,10 @@ use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_raft::{Group, wire};
 use uuid::Uuid;
 
-use super::known::{Known, Replay};
+use super::image::{Known, Replay};
 use super::snapshot;
+use super::transport::fetch_snapshot;
 use crate::error::{FsError, Result};
-use crate::masters::fetch_snapshot;
 
 /// The records of a cluster at one index of its log.
 pub struct Backup {

@@ -9,9 +9,9 @@ use rainstorm_base::disk::DiskRef;
 use rainstorm_proto::files as proto;
 use rainstorm_raft::{Ballot, Entry, Group};
 
-use super::file::{AppendError, Log};
-use super::known::{Known, Replay};
+use super::image::{Known, Replay};
 use super::snapshot::{self, decode_frame, numbered};
+use super::wal::{AppendError, Log};
 use crate::error::{FsError, Result};
 use crate::space;
 

@@ -6,15 +6,16 @@
 //! it, and `backup` a copy of what it says.
 
 pub(crate) mod backup;
-pub(crate) mod file;
+mod driver;
 pub(crate) mod frame;
+pub(crate) mod image;
 pub(crate) mod journal;
-mod keeper;
-pub(crate) mod known;
-mod proposed;
+mod proposals;
 pub(crate) mod replica;
 pub(crate) mod snapshot;
 pub(crate) mod stored;
+pub(crate) mod transport;
+pub(crate) mod wal;
 
 #[cfg(test)]
 mod tests;

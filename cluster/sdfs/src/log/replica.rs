@@ -12,13 +12,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use uuid::Uuid;
 
-use super::keeper::Keeper;
-use super::known::Known;
+use super::driver::Keeper;
+use super::image::Known;
 use super::stored::StoredLog;
 use crate::chunks::references::{Pins, References};
 use crate::error::{FsError, Result};
-use crate::records::command::Request;
-use crate::records::table::Table;
+use crate::metadata::command::Request;
+use crate::metadata::table::Table;
 
 /// What may wait for the thread.
 const QUEUE: usize = 1024;

@@ -8,7 +8,7 @@ use rainstorm_base::disk::DiskRef;
 use rainstorm_proto::files as proto;
 
 use super::frame::{FileKind, Header, encode_frame, scan};
-use super::known::Replay;
+use super::image::Replay;
 use crate::error::{FsError, Result};
 
 /// Writes a snapshot that covers the log up to its frame `sequence`, durably.

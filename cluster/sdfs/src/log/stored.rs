@@ -12,8 +12,8 @@ use rainstorm_raft::{Ballot, Content, Entry, Group, Position, Term};
 use uuid::Uuid;
 
 use super::backup::Backup;
+use super::image::Known;
 use super::journal::{DIRECTORY, Journal};
-use super::known::Known;
 use super::snapshot::numbered;
 use crate::config::Config;
 use crate::error::{FsError, Result};

@@ -13,16 +13,16 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::file::Log;
 use super::frame::HEADER_BYTES;
-use super::known::Replay;
+use super::image::Replay;
 use super::replica::{Alone, Config, Replica};
 use super::snapshot::numbered;
 use super::stored::StoredLog;
+use super::wal::Log;
 use crate::error::{FsError, Result};
-use crate::records::command::{Condition, Operation, Request};
-use crate::records::record::Record;
-use crate::records::table::Table;
+use crate::metadata::command::{Condition, Operation, Request};
+use crate::metadata::record::Record;
+use crate::metadata::table::Table;
 
 /// Records as they were asked for, once each.
 fn put(path: &str, content: &'static str) -> Request {
@@ -36,9 +36,9 @@ fn disk() -> DiskRef {
 
 fn open_with(directory: &Path, snapshot_after_bytes: u64) -> Result<(Replica, Arc<Table>)> {
     let node = Uuid::from_u128(1);
-    let files = crate::Config::new(directory.to_owned(), node, Arc::new(SystemClock));
+    let files = crate::config::Config::new(directory.to_owned(), node, Arc::new(SystemClock));
     let config = Config {
-        stored: StoredLog::open_or_found(&crate::Config { snapshot_after_bytes, ..files })?,
+        stored: StoredLog::open_or_found(&crate::config::Config { snapshot_after_bytes, ..files })?,
         node,
         clock: Arc::new(SystemClock),
         peers: Arc::new(Alone),
@@ -225,8 +225,11 @@ fn frames_entries_and_ring_layouts_of_a_newer_release_are_not_damage() {
 async fn a_master_does_not_start_with_a_command_that_it_does_not_know() {
     let directory = tempfile::tempdir().unwrap();
     written(directory.path()).await;
-    let files =
-        crate::Config::new(directory.path().into(), Uuid::from_u128(1), Arc::new(SystemClock));
+    let files = crate::config::Config::new(
+        directory.path().into(),
+        Uuid::from_u128(1),
+        Arc::new(SystemClock),
+    );
     let mut stored = StoredLog::open_or_found(&files).unwrap();
     let at = Position { index: stored.last().index + 1, ..stored.last() };
     let command = proto::Command { version: 2, ..Default::default() }.encode_to_vec();

@@ -5,8 +5,11 @@
 //! the same epoch has the same [`Placement`](placement::Placement).
 
 pub(crate) mod chord;
-pub mod epoch;
 pub(crate) mod inventory;
 pub(crate) mod keys;
+pub mod layout;
+pub mod liveness;
 pub mod placement;
-pub mod watch;
+
+// TEMPORARY
+pub use self::{layout as epoch, liveness as watch};

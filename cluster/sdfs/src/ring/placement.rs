@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::epoch::{Epoch, Node};
 use super::keys::{Key, KeyRange};
+use super::layout::{Epoch, Node};
 
 /// Points of a node of weight 1. More spread chunks more evenly, and each costs memory and time.
 const POINTS: u16 = 128;

@@ -9,10 +9,11 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStore as _, ObjectStoreExt as _};
 use rainstorm_base::disk::Space;
 
-use super::model as model_tests;
-use super::model::{content, serve};
-use crate::simulated_disk::{Call, Fault, SimulatedDisk};
-use crate::{Config, FsError, Sdfs, SdfsStore};
+use super::model::{self as model_tests, content, serve};
+use crate::config::Config;
+use crate::fs::Sdfs;
+use crate::testing::{Call, Fault, SimulatedDisk};
+use crate::{FsError, SdfsStore};
 
 type Files = BTreeMap<String, Bytes>;
 

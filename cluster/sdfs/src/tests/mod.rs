@@ -1,6 +1,7 @@
 //! Appends, watches, index chunks, budgets and expiry at one node, and what `object_store` asks of a store.
 
 pub(crate) mod disk;
+mod masters;
 pub(crate) mod model;
 pub(crate) mod simulation;
 
@@ -17,10 +18,11 @@ use rainstorm_proto::files as proto;
 
 use self::disk::{config, files};
 use self::model::{content, serve};
-use crate::chunks::chunk::CHUNK_BYTES;
-use crate::records::command::RequestId;
-use crate::simulated_disk::SimulatedDisk;
-use crate::{APPEND_BYTES, Config, FsError, RemoteStore, Sdfs, SdfsStore};
+use crate::config::{CHUNK_BYTES, Config};
+use crate::fs::Sdfs;
+use crate::metadata::command::RequestId;
+use crate::testing::SimulatedDisk;
+use crate::{APPEND_BYTES, FsError, RemoteStore, SdfsStore};
 use rainstorm_base::disk::Disk as _;
 
 /// Starts a node that writes no snapshots.

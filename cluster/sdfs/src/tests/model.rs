@@ -16,8 +16,9 @@ use rainstorm_net::dial::Caller;
 use rainstorm_proto::files as proto;
 use tempfile::TempDir;
 
-use crate::chunks::chunk::CHUNK_BYTES;
-use crate::{Config, FilesServer, RemoteStore, Sdfs, SdfsStore};
+use crate::config::{CHUNK_BYTES, Config};
+use crate::fs::Sdfs;
+use crate::{FilesServer, RemoteStore, SdfsStore};
 
 pub(super) fn config(directory: &std::path::Path) -> Config {
     let clock = Arc::new(SimulatedClock::new(1_700_000_000_000));

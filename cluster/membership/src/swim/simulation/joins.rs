@@ -1,6 +1,6 @@
 //! Nodes that come: many at once, and of other versions.
 
-use super::figures::network;
+use super::measurements::network;
 use super::*;
 
 /// Tells whether somebody was said to be gone, or to be about to.

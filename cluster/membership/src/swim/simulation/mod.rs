@@ -1,9 +1,9 @@
 //! Many nodes on a network that loses, delays, repeats and cuts: one seed, one run.
 
-mod compared;
 mod faults;
-mod figures;
+mod foca_baseline;
 mod joins;
+mod measurements;
 mod restarts;
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
 use super::*;
-use crate::{NodeId, Role};
+use crate::member::{NodeId, Role};
 
 /// Packets that wait for a process that stands still; its system drops the others.
 const BACKLOG_MAX: usize = 200;

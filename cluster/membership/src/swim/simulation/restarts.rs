@@ -2,7 +2,7 @@
 
 use rand::seq::SliceRandom as _;
 
-use super::figures::network;
+use super::measurements::network;
 use super::*;
 use crate::Seeds;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::super::keys::Key;
-use super::super::placement::points_of;
 use super::message::Host;
+use crate::ring::keys::Key;
+use crate::ring::placement::points_of;
 
 /// Hosts of one answer that are looked at.
 const TOLD_MAX: usize = 32;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::super::keys::Key;
+use crate::ring::keys::Key;
 
 /// A node with its points on the ring: whoever knows it knows all of them.
 #[derive(Debug, Clone, PartialEq, Eq)]

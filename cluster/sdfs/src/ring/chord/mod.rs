@@ -18,13 +18,13 @@
 //!
 //! What a ring says is where to ask, and never who owns a chunk: the [epoch](super::epoch::Epoch) says that.
 
-mod greeting;
-mod links;
 mod lookup;
 mod message;
+mod routing_table;
 mod search;
 #[cfg(test)]
 mod simulation;
+mod stabilize;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,11 +34,11 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use uuid::Uuid;
 
-use self::greeting::Greetings;
-use self::links::Links;
 pub(crate) use self::lookup::Lookup;
 pub(crate) use self::message::{Host, Message};
+use self::routing_table::Links;
 use self::search::Searches;
+use self::stabilize::Greetings;
 use super::keys::Key;
 use super::placement::points_of;
 

@@ -7,10 +7,10 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use uuid::Uuid;
 
-use super::super::keys::Key;
 use super::lookup::Lookup;
 use super::message::{Host, Message};
 use super::{Chord, Effect};
+use crate::ring::keys::Key;
 
 /// Searches at once while a host joins.
 const JOINING_MAX: usize = 8;

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use super::super::keys::KeyRange;
 use super::{ChunkHash, Digest, Inventory};
+use crate::ring::keys::KeyRange;
 
 /// Ranges in one question. An answer has at most some 600 KB.
 const ASKED_MAX: usize = 512;

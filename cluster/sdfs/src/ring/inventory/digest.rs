@@ -2,8 +2,8 @@
 
 use std::ops::{AddAssign, Range, SubAssign};
 
-use super::super::keys::{Key, KeyRange};
 use super::ChunkHash;
+use crate::ring::keys::{Key, KeyRange};
 
 /// What the chunks of a range add up to. Where two nodes have the same digest, they have the same chunks of
 /// the same lengths.

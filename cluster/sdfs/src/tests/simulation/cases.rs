@@ -1,9 +1,9 @@
 //! Single faults, and what exactly comes of them.
 
 use super::*;
-use crate::chunks::holder::Holder as _;
-use crate::chunks::holders::SLOW;
-use crate::draft::{GRACE, RENEW_INTERVAL};
+use crate::chunks::endpoint::Holder as _;
+use crate::chunks::replicas::SLOW;
+use crate::fs::staging::{GRACE, RENEW_INTERVAL};
 use crate::{FsError, FsErrorKind};
 
 /// Runs a script with a content, its chunk, and the owners of that, among which the master is not.

@@ -18,12 +18,12 @@ use rainstorm_base::time::Clock as _;
 use uuid::Uuid;
 
 use self::world::{MASTER, World};
-use crate::ChunkId;
-use crate::draft::DRAFT_LIFETIME;
+use crate::chunks::id::ChunkId;
+use crate::chunks::list::ChunkRef;
 use crate::error::Result;
-use crate::records::command::{Condition, RequestId};
-use crate::records::record::ChunkRef;
-use crate::upload::PutTarget;
+use crate::fs::staging::DRAFT_LIFETIME;
+use crate::fs::upload::PutTarget;
+use crate::metadata::command::{Condition, RequestId};
 
 const FAULTS: u128 = 10;
 const FULL: Space = Space { available_bytes: 0, total_bytes: 1 << 30 };

@@ -16,16 +16,20 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::time::Time;
-use crate::chunks::holder::{Holder, Nodes, Proof};
-use crate::chunks::holders::Holders;
-use crate::chunks::tidy::Catalogue;
+use crate::StoredLog;
+use crate::chunks::endpoint::{Holder, Nodes, Proof};
+use crate::chunks::id::ChunkId;
+use crate::chunks::node::Chunks;
+use crate::chunks::repair::Catalogue;
+use crate::chunks::replicas::Holders;
+use crate::config::Config;
 use crate::error::{FsError, Result};
-use crate::ring::epoch::{Disk, Epoch};
+use crate::fs::Sdfs;
 use crate::ring::inventory::comparison::{Answer, Summary};
-use crate::ring::watch::Watch;
-use crate::simulated_disk::SimulatedDisk;
+use crate::ring::layout::{Disk, Epoch};
+use crate::ring::liveness::Watch;
+use crate::testing::SimulatedDisk;
 use crate::threads::Threads;
-use crate::{ChunkId, Chunks, Config, Sdfs, StoredLog};
 
 pub(super) const MASTER: Uuid = Uuid::from_u128(1);
 const CLIENT: Uuid = Uuid::nil();

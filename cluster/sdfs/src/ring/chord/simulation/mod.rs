@@ -3,7 +3,7 @@
 //!
 //! `RAINSTORM_RING_SEEDS` says how many runs there are, `RAINSTORM_RING_SEED` which is the only one.
 
-mod figures;
+mod measurements;
 mod model;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,529 @@
+//! Follows the log files of other services on this machine.
+//!
+//! A file is known by its inode, so that one which is renamed goes on, and one that takes its name is another. One that
+//! has become shorter or has another beginning begins anew. These are the two ways of logrotate.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File, Metadata};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+use std::{io, thread};
+
+use rainstorm_base::disk::write_atomically;
+
+use super::background::Background;
+use super::format::LineFormat;
+use super::lines::LineBuffer;
+use super::queue::Queue;
+
+/// Time between two looks for new lines.
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a file is read on that has no name any more: whoever writes it may not know yet.
+const NAMELESS_TIME: Duration = Duration::from_mins(5);
+/// Bytes by which a file is known again.
+const BEGINNING_BYTES: u64 = 256;
+/// Where positions are kept.
+const MARKS: &str = "followed";
+/// The newest version of that file that this release reads. Later versions begin with a line `version N`.
+const MARKS_VERSION: u64 = 1;
+
+/// Files of another service.
+#[derive(Debug, Clone)]
+pub struct LogFiles {
+    /// Their absolute path, with `*`, `?`, `[…]` and `**` as in a shell.
+    pub pattern: PathBuf,
+    /// How their lines are laid out.
+    pub format: LineFormat,
+}
+
+/// Puts lines of files into a queue until it is dropped.
+#[derive(Debug)]
+pub struct Follower(#[expect(dead_code, reason = "it ends with this")] Option<Background>);
+
+impl Follower {
+    /// Follows files by their names. Positions are kept in a directory.
+    ///
+    /// # Errors
+    /// If no thread can be started, or a newer release has written the positions.
+    pub fn start(
+        patterns: Vec<LogFiles>,
+        directory: &Path,
+        queue: Arc<Queue>,
+        now_us: fn() -> i64,
+    ) -> io::Result<Self> {
+        if patterns.is_empty() || !queue.is_fed() {
+            return Ok(Self(None));
+        }
+        check_version(directory)?;
+        let mut files = Files::new(patterns, directory);
+        let follow = move |is_over: &AtomicBool| {
+            let mut kept = None;
+            while !is_over.load(Ordering::Acquire) {
+                files.look(now_us, &queue);
+                // Lines come once more where the process is killed between these two writes.
+                let marks = Some(files.marks());
+                if marks != kept && queue.wait_until_written() {
+                    files.keep();
+                    kept = marks;
+                }
+                thread::park_timeout(LOOK_INTERVAL);
+            }
+        };
+        Background::start("log files", follow).map(|thread| Self(Some(thread)))
+    }
+}
+
+/// Refuses positions that a newer release has written.
+fn check_version(directory: &Path) -> io::Result<()> {
+    let path = directory.join(MARKS);
+    let text = fs::read_to_string(&path).unwrap_or_default();
+    let version =
+        text.lines().next().and_then(|line| line.strip_prefix("version ")?.parse::<u64>().ok());
+    match version.filter(|version| *version > MARKS_VERSION) {
+        Some(version) => Err(io::Error::other(format!(
+            "the positions of log files in '{}' have version {version}, and this release reads up \
+             to version {MARKS_VERSION}: use a newer release, or remove the file",
+            path.display()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Tells a file from all others of the machine.
+type Inode = (u64, u64);
+
+/// How far a file has been read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Mark {
+    position: u64,
+    /// Checksum of its first bytes: inodes are given again.
+    beginning: u32,
+}
+
+#[derive(Debug)]
+struct Files {
+    patterns: Vec<LogFiles>,
+    directory: PathBuf,
+    /// Where earlier processes were; none if there were none.
+    marks: Option<BTreeMap<Inode, Mark>>,
+    open: BTreeMap<Inode, Followed>,
+    has_looked: bool,
+    /// What has been said to be no file that can be followed.
+    refused: BTreeSet<PathBuf>,
+}
+
+impl Files {
+    fn new(patterns: Vec<LogFiles>, directory: &Path) -> Self {
+        let marks = fs::read_to_string(directory.join(MARKS)).ok().map(|text| {
+            let mark = |line: &str| {
+                let numbers: Vec<u64> = line.split(' ').map_while(|it| it.parse().ok()).collect();
+                let [device, inode, position, beginning] = *numbers else { return None };
+                Some(((device, inode), Mark { position, beginning: beginning as u32 }))
+            };
+            text.lines().filter_map(mark).collect()
+        });
+        let (open, refused) = (BTreeMap::new(), BTreeSet::new());
+        Self { patterns, directory: directory.to_owned(), marks, open, has_looked: false, refused }
+    }
+
+    /// Puts new lines into a queue while that has room.
+    fn look(&mut self, now_us: fn() -> i64, queue: &Queue) {
+        self.follow_rotated();
+        let mut named = BTreeSet::new();
+        for (path, format) in self.patterns.iter().flat_map(found).collect::<Vec<_>>() {
+            match fs::metadata(&path).and_then(|metadata| self.follow(&path, &metadata, format)) {
+                Ok(inode) => {
+                    named.insert(inode);
+                }
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if self.refused.insert(path.clone()) => {
+                    tracing::warn!(file = %path.display(), %error, "a file is not followed");
+                }
+                Err(_) => {}
+            }
+        }
+        // What is there at first has been there before.
+        self.marks.get_or_insert_default();
+        self.has_looked = true;
+        self.open.retain(|inode, file| {
+            if file.nameless.is_none() && !named.contains(inode) {
+                tracing::info!(file = %file.path.display(), "a followed file was renamed or removed");
+            }
+            let nameless = || file.nameless.unwrap_or_else(Instant::now);
+            file.nameless = (!named.contains(inode)).then(nameless);
+            file.nameless.is_none_or(|since| since.elapsed() < NAMELESS_TIME)
+        });
+        // The end of a file that was rotated comes before the beginning of the next.
+        let open: BTreeSet<_> = self.open.keys().copied().collect();
+        let mut files: Vec<_> = self.open.values_mut().collect();
+        files.sort_by_key(|file| (file.nameless.is_none(), file.opened));
+        for file in files {
+            // What cannot be read now is tried again.
+            let is_at_end = file.read(now_us, queue, &open).unwrap_or(true);
+            if !is_at_end && file.nameless.is_some() {
+                break;
+            }
+        }
+    }
+
+    /// Opens the files that an earlier process read, whatever they are called in their directory by now.
+    fn follow_rotated(&mut self) {
+        let Some(marks) = self.marks.clone().filter(|_| !self.has_looked) else { return };
+        let beside = |files: &LogFiles| {
+            found(&LogFiles { pattern: files.pattern.with_file_name("*"), ..files.clone() })
+        };
+        let mut files: Vec<_> = self.patterns.iter().flat_map(beside).collect();
+        files.sort_by_cached_key(|(path, _)| fs::metadata(path).and_then(|it| it.modified()).ok());
+        for (path, format) in files {
+            if let Ok(metadata) = fs::metadata(&path)
+                && let Some(mark) = marks.get(&(metadata.dev(), metadata.ino()))
+                && metadata.is_file()
+                // An empty log has no checksum, and another file may have got its inode.
+                && (mark.position > 0 || self.is_rotated_log(&path))
+                && File::open(&path)
+                    .and_then(|file| beginning(&file, mark.position))
+                    .is_ok_and(|found| found == mark.beginning)
+            {
+                // Where it has its name still, a failure is told of in a moment.
+                let _ = self.follow(&path, &metadata, format);
+            }
+        }
+    }
+
+    /// Tells whether a path is that of a followed log with a number or a date added.
+    fn is_rotated_log(&self, path: &Path) -> bool {
+        let Some(original) = original_of(path) else { return false };
+        let matches = |files: &LogFiles| {
+            glob::Pattern::new(&files.pattern.to_string_lossy())
+                .is_ok_and(|it| it.matches(original))
+        };
+        self.patterns.iter().any(matches)
+    }
+
+    /// Opens a file unless it is open.
+    fn follow(
+        &mut self,
+        path: &Path,
+        metadata: &Metadata,
+        format: LineFormat,
+    ) -> io::Result<Inode> {
+        let inode = (metadata.dev(), metadata.ino());
+        if let Some(file) = self.open.get_mut(&inode) {
+            path.clone_into(&mut file.path);
+            file.format = format;
+            return Ok(inode);
+        }
+        if !metadata.is_file() {
+            return Err(io::Error::other("it is no ordinary file"));
+        }
+        let file = File::open(path)?;
+        let position = match &mut self.marks {
+            None => metadata.len(),
+            Some(marks) => match marks.remove(&inode) {
+                Some(mark) if beginning(&file, mark.position)? == mark.beginning => mark.position,
+                _ => 0,
+            },
+        };
+        let path = path.to_owned();
+        let followed = Followed {
+            path,
+            beginning: beginning(&file, position)?,
+            // A position from an earlier process is at the end of a line.
+            is_after_text: position > 0 && (self.marks.is_some() || !is_hole(&file, position)),
+            modified: metadata.modified()?,
+            file,
+            position,
+            format,
+            line: LineBuffer::default(),
+            opened: Instant::now(),
+            copy: None,
+            nameless: None,
+        };
+        self.open.insert(inode, followed);
+        Ok(inode)
+    }
+
+    /// Keeps positions for the next process. Where that fails, some lines will come once more.
+    fn keep(&self) {
+        let _ = write_atomically(&self.directory, MARKS, self.marks().as_bytes());
+    }
+
+    fn marks(&self) -> String {
+        let mark = |((device, inode), file): (&Inode, &Followed)| {
+            let position = file.position - file.line.waiting_bytes() as u64;
+            let beginning = beginning(&file.file, position).ok()?;
+            Some(format!("{device} {inode} {position} {beginning}\n"))
+        };
+        self.open.iter().filter_map(mark).collect()
+    }
+}
+
+/// Returns the checksum by which a file is known that has been read up to a position.
+fn beginning(file: &File, position: u64) -> io::Result<u32> {
+    let mut bytes = vec![0; position.min(BEGINNING_BYTES) as usize];
+    match file.read_exact_at(&mut bytes, 0) {
+        Ok(()) => Ok(crc32c::crc32c(&bytes)),
+        // It has become shorter, and is another one.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
+        Err(error) => Err(error),
+    }
+}
+
+/// Tells whether the byte before a position is NUL, as in a file that was truncated and then written at
+/// its old offset.
+fn is_hole(file: &File, position: u64) -> bool {
+    let mut byte = [1];
+    position > 0 && file.read_exact_at(&mut byte, position - 1).is_ok() && byte == [0]
+}
+
+/// Returns the path without the number or date that rotation has added, if it has one.
+fn original_of(path: &Path) -> Option<&str> {
+    let path = path.to_str()?;
+    let stem = path.trim_end_matches(|it: char| it.is_ascii_digit() || ".-".contains(it)).len();
+    Some(&path[..stem + path[stem..].find(['.', '-'])?])
+}
+
+#[derive(Debug)]
+struct Followed {
+    path: PathBuf,
+    file: File,
+    opened: Instant,
+    /// A copy that was made before it was emptied, of which the rest is read first.
+    copy: Option<File>,
+    position: u64,
+    /// As in a [`Mark`].
+    beginning: u32,
+    /// Whether the byte before the position was not NUL. A checksum of NUL bytes survives a truncation.
+    is_after_text: bool,
+    /// Its modification time at the last look.
+    modified: SystemTime,
+    format: LineFormat,
+    line: LineBuffer,
+    /// Since when it has no name that is looked for.
+    nameless: Option<Instant>,
+}
+
+impl Followed {
+    fn begin_anew(&mut self) {
+        (self.position, self.beginning, self.line) = (0, 0, LineBuffer::default());
+        self.is_after_text = false;
+    }
+
+    /// Tells whether a file has what was read so far.
+    fn is_read_from(&self, file: &File) -> io::Result<bool> {
+        Ok(file.metadata()?.len() >= self.position
+            && beginning(file, self.position)? == self.beginning
+            && !(self.is_after_text && is_hole(file, self.position)))
+    }
+
+    /// Looks for a copy that was made since the last look, when the log was empty, and whose lines the
+    /// log no longer has.
+    fn find_copy_of_unread(&self, open: &BTreeSet<Inode>) -> Option<File> {
+        fs::read_dir(self.path.parent()?).ok()?.flatten().find_map(|entry| {
+            let (path, found) = (entry.path(), entry.metadata().ok()?);
+            let is_new_copy = original_of(&path).is_some_and(|it| self.path == Path::new(it))
+                && found.is_file()
+                && found.modified().ok()? > self.modified
+                && !open.contains(&(found.dev(), found.ino()));
+            let copy = is_new_copy.then(|| File::open(path).ok())??;
+            let checksum = |file| beginning(file, found.len()).ok();
+            (checksum(&copy) != checksum(&self.file)).then_some(copy)
+        })
+    }
+
+    /// Looks for the newest file beside it whose name and content begin as its own did.
+    fn find_copy(&self) -> Option<File> {
+        let stem = self.path.file_stem()?.as_encoded_bytes();
+        let copies = fs::read_dir(self.path.parent()?).ok()?.flatten().filter_map(|entry| {
+            let is_named = entry.file_name().as_encoded_bytes().starts_with(stem);
+            let found = entry.metadata().ok().filter(|it| is_named && it.is_file())?;
+            let copy = File::open(entry.path()).ok()?;
+            self.is_read_from(&copy).ok()?.then_some((found.modified().ok()?, copy))
+        });
+        copies.max_by_key(|(modified, _)| *modified).map(|(_, copy)| copy)
+    }
+
+    /// Reads while the queue has room, and tells whether it has reached the end. `open` are all followed files.
+    fn read(
+        &mut self,
+        now_us: fn() -> i64,
+        queue: &Queue,
+        open: &BTreeSet<Inode>,
+    ) -> io::Result<bool> {
+        let modified = self.file.metadata()?.modified()?;
+        if self.copy.is_none() && !self.is_read_from(&self.file)? {
+            self.copy = self.find_copy();
+            if self.copy.is_none() {
+                self.begin_anew();
+            }
+        } else if self.copy.is_none() && self.position == 0 && modified != self.modified {
+            self.copy = self.find_copy_of_unread(open);
+        }
+        self.modified = modified;
+        let mut bytes = vec![0; 64 << 10];
+        while queue.has_room() {
+            let length =
+                self.copy.as_ref().unwrap_or(&self.file).read_at(&mut bytes, self.position)?;
+            if length == 0 {
+                if self.copy.take().is_none() {
+                    return Ok(true);
+                }
+                self.begin_anew();
+                continue;
+            }
+            self.is_after_text = bytes[length - 1] != 0;
+            let first = BEGINNING_BYTES.saturating_sub(self.position) as usize;
+            self.beginning = crc32c::crc32c_append(self.beginning, &bytes[..first.min(length)]);
+            self.position += length as u64;
+            let file = self.path.to_string_lossy();
+            self.line.push(&bytes[..length], |line| {
+                queue.offer(self.format.record(line, &file, now_us()));
+            });
+        }
+        Ok(false)
+    }
+}
+
+/// Lists the files that a pattern means. One that is none is a name.
+fn found(files: &LogFiles) -> Vec<(PathBuf, LineFormat)> {
+    let paths = match glob::glob(&files.pattern.to_string_lossy()) {
+        Ok(paths) => paths.flatten().collect(),
+        Err(_) => vec![files.pattern.clone()],
+    };
+    paths.into_iter().map(|path| (path, files.format.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    /// Returns what has come since the last time.
+    fn news(files: &mut Files) -> String {
+        let queue = Queue::default();
+        files.look(|| 7, &queue);
+        let waiting = queue.writer().unwrap();
+        let records = std::iter::from_fn(|| waiting.next());
+        records.map(|record| record.text.line().to_owned()).collect::<Vec<_>>().join("|")
+    }
+
+    fn text(pattern: PathBuf) -> Vec<LogFiles> {
+        vec![LogFiles { pattern, format: LineFormat::Text }]
+    }
+
+    fn append(path: &Path, text: &str) {
+        let mut file = File::options().create(true).append(true).open(path).unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+    }
+
+    #[test]
+    fn each_line_comes_once_however_files_are_rotated() {
+        let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = logs.path().join("a.log");
+        append(&path, "old\n");
+        let start = || Files::new(text(logs.path().join("*.log")), kept.path());
+        let mut files = start();
+        assert_eq!(news(&mut files), "");
+        append(&path, "one\ntw");
+        assert_eq!(news(&mut files), "one");
+        append(&path, "o\n");
+        append(&logs.path().join("b.log"), "new\n");
+        append(&logs.path().join("c.txt"), "other\n");
+        assert_eq!(news(&mut files), "two|new");
+        // By another name, which the service does not know yet.
+        let renamed = logs.path().join("a.log.1");
+        fs::rename(&path, &renamed).unwrap();
+        append(&renamed, "late\n");
+        append(&path, "next\n");
+        assert_eq!(news(&mut files), "late|next");
+        // By being copied and emptied.
+        append(&path, "unread\n");
+        fs::copy(&path, logs.path().join("a.log.2")).unwrap();
+        File::create(&path).unwrap();
+        append(&path, "x\n");
+        assert_eq!(news(&mut files), "unread|x");
+        fs::write(&path, "longer than before\n").unwrap();
+        assert_eq!(news(&mut files), "longer than before");
+        append(&path, "half");
+        assert_eq!(news(&mut files), "");
+        files.keep();
+        append(&path, " done\n");
+        // While nobody looks.
+        fs::rename(&path, &renamed).unwrap();
+        append(&path, "last\n");
+        let mut files = start();
+        assert_eq!(news(&mut files), "half done|last");
+        fs::remove_file(&path).unwrap();
+        fs::create_dir(&path).unwrap();
+        assert_eq!(news(&mut files), "");
+    }
+
+    #[test]
+    fn a_line_without_an_end_is_cut() {
+        let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = logs.path().join("a.log");
+        let mut files = Files::new(text(path.clone()), kept.path());
+        assert_eq!(news(&mut files), "");
+        append(&path, &"a".repeat(3 << 20));
+        append(&path, "\n2001 ERROR b\u{1}\n");
+        let lines = news(&mut files);
+        let (long, short) = lines.split_once('|').unwrap();
+        assert!(
+            long.ends_with("a… (3080192 bytes more)") && short == "2001 ERROR b\u{1}",
+            "{short}"
+        );
+    }
+
+    #[test]
+    fn the_hole_that_truncation_leaves_is_skipped() {
+        let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = logs.path().join("a.log");
+        let mut files = Files::new(text(path.clone()), kept.path());
+        assert_eq!(news(&mut files), "");
+        let mut writer = File::create(&path).unwrap();
+        writeln!(writer, "{}", "a".repeat(2 << 20)).unwrap();
+        assert!(news(&mut files).starts_with("aaa"));
+        for copy in ["a.log.1", "a.log.2"] {
+            writeln!(writer, "before {copy}").unwrap();
+            fs::copy(&path, logs.path().join(copy)).unwrap();
+            writer.set_len(0).unwrap();
+            writeln!(writer, "after").unwrap();
+            assert_eq!(news(&mut files), format!("before {copy}|after"));
+        }
+    }
+
+    #[test]
+    fn a_log_that_was_empty_is_read_after_its_rotation() {
+        let (logs, kept) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = logs.path().join("a.log");
+        let create = || File::create(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        let start = || Files::new(text(path.clone()), kept.path());
+        create();
+        let mut files = start();
+        assert_eq!(news(&mut files), "");
+        append(&path, "copied\n");
+        fs::copy(&path, logs.path().join("a.log.1")).unwrap();
+        File::create(&path).unwrap();
+        assert_eq!(news(&mut files), "copied");
+        files.keep();
+        drop(files);
+        append(&path, "renamed\n");
+        fs::rename(&path, logs.path().join("a.log.1")).unwrap();
+        append(&path, "next\n");
+        assert_eq!(news(&mut start()), "renamed|next");
+    }
+
+    #[test]
+    fn positions_of_a_newer_version_are_refused() {
+        let kept = tempfile::tempdir().unwrap();
+        fs::write(kept.path().join(MARKS), "1 2 3 4\n").unwrap();
+        check_version(kept.path()).unwrap();
+        fs::write(kept.path().join(MARKS), "version 2\n").unwrap();
+        let error = check_version(kept.path()).unwrap_err().to_string();
+        assert!(error.contains("followed' have version 2"), "{error}");
+    }
+}

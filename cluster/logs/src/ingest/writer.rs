@@ -1,0 +1,124 @@
+//! Writes what this process says into its node's log.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use super::background::Background;
+use super::queue::{Queue, Waiting};
+use crate::record::{Level, Record, Text};
+use crate::storage::block::Builder;
+use crate::storage::journal::{BLOCK_BYTES, Journal};
+
+/// How long lines wait, so that few are written one by one, and nobody who says something has to wake anybody.
+const PAUSE: Duration = Duration::from_millis(50);
+/// Time between two times that the disk is asked to keep what it has.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Writes until it is dropped, and then what was said before.
+#[derive(Debug)]
+pub struct Writer(#[expect(dead_code, reason = "it ends with this")] Option<Background>);
+
+impl Writer {
+    /// Writes what comes into a queue from now on, and what waits there. Does nothing where no lines come, or
+    /// another node of this process writes them.
+    ///
+    /// # Errors
+    /// Where no thread can be started.
+    pub fn start(
+        queue: Arc<Queue>,
+        journal: Arc<Journal>,
+        node: Arc<str>,
+        now_us: fn() -> i64,
+    ) -> io::Result<Self> {
+        if !queue.is_fed() {
+            return Ok(Self(None));
+        }
+        let write = move |is_over: &AtomicBool| {
+            if let Some(waiting) = queue.writer() {
+                let lines = Builder::new(node);
+                Writing { queue: &queue, journal: &journal, lines, now_us, is_failing: false }
+                    .run(&waiting, is_over);
+            }
+        };
+        Background::start("logs", write).map(|thread| Self(Some(thread)))
+    }
+}
+
+struct Writing<'a> {
+    queue: &'a Queue,
+    journal: &'a Journal,
+    lines: Builder,
+    now_us: fn() -> i64,
+    /// Whether it has been said that the disk does not take lines.
+    is_failing: bool,
+}
+
+impl Writing<'_> {
+    fn run(mut self, waiting: &Waiting<'_>, is_over: &AtomicBool) {
+        let mut synced = Instant::now();
+        loop {
+            let is_last = is_over.load(Ordering::Acquire);
+            while let Some(record) = waiting.next() {
+                self.lines.push((&record).into());
+                if self.lines.bytes() >= BLOCK_BYTES {
+                    self.write();
+                }
+            }
+            self.tell_of_dropped(waiting.dropped());
+            self.write();
+            waiting.end_round();
+            if is_last || synced.elapsed() >= SYNC_INTERVAL {
+                let kept = self.journal.sync();
+                self.check(kept);
+                synced = Instant::now();
+            }
+            if is_last {
+                return;
+            }
+            thread::park_timeout(PAUSE);
+        }
+    }
+
+    fn tell_of_dropped(&mut self, lines: u64) {
+        if lines > 0 {
+            let mut text = Text::new(format_args!("lines were lost"));
+            text.add("lines", format_args!("{lines}"));
+            let (time_us, target) = ((self.now_us)(), module_path!().into());
+            let record = Record { time_us, level: Level::Warn, target, text };
+            self.lines.push((&record).into());
+        }
+    }
+
+    fn write(&mut self) {
+        let now_us = (self.now_us)();
+        // Lines are of the hour in which their segment begins.
+        self.complete_if_full(now_us);
+        let written = self.journal.append(&mut self.lines, now_us);
+        self.check(written);
+        self.complete_if_full(now_us);
+    }
+
+    fn complete_if_full(&mut self, now_us: i64) {
+        if self.journal.is_full(now_us) {
+            let completed = self.journal.complete(now_us);
+            if completed.is_err() {
+                self.queue.drop_lines(self.journal.give_up());
+            }
+            self.check(completed);
+        }
+    }
+
+    /// Says once that something fails, until it does not any more: it is said into the log.
+    fn check(&mut self, result: io::Result<()>) {
+        match result {
+            Ok(()) => self.is_failing = false,
+            Err(error) if !self.is_failing => {
+                self.is_failing = true;
+                tracing::warn!(error = %error, "the disk does not take what this node logs");
+            }
+            Err(_) => {}
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! What is looked for in a log.
+
+use super::pattern::{Pattern, may_have};
+use crate::record::Level;
+use crate::storage::block::{Block, Line, Stats};
+use crate::storage::ngrams::Grams;
+
+/// What joins the names of a task's operators in the field `operator`.
+pub const OPERATOR_SEPARATOR: char = '+';
+
+/// Which lines there are, as far as a search is concerned.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Selection {
+    /// The least grave level.
+    pub(crate) level: Level,
+    /// From this time on, in µs since 1970.
+    pub(crate) since_us: i64,
+    /// Before this time.
+    pub(crate) until_us: i64,
+    /// Of this job alone.
+    pub(crate) job: Option<String>,
+    /// Of tasks with this operator alone.
+    pub(crate) operator: Option<String>,
+}
+
+impl Default for Selection {
+    /// All lines.
+    fn default() -> Self {
+        let (since_us, until_us) = (i64::MIN, i64::MAX);
+        Self { level: Level::Trace, since_us, until_us, job: None, operator: None }
+    }
+}
+
+impl Selection {
+    /// Tells whether a block may have such lines.
+    pub(crate) fn may_take(&self, stats: &Stats, grams: Option<&Grams>) -> bool {
+        let levels = (2 << self.level as u8) - 1;
+        let mut fields = self.job.iter().chain(&self.operator);
+        stats.levels & levels != 0
+            && stats.latest_us >= self.since_us
+            && stats.earliest_us < self.until_us
+            && grams.is_none_or(|grams| fields.all(|value| may_have(grams, value)))
+    }
+
+    /// Tells whether all lines of a block are such.
+    fn takes_all(&self, stats: &Stats) -> bool {
+        stats.levels >> (self.level as u8 + 1) == 0
+            && stats.earliest_us >= self.since_us
+            && stats.latest_us < self.until_us
+            && self.job.is_none()
+            && self.operator.is_none()
+    }
+
+    fn takes(&self, line: &Line<'_>) -> bool {
+        let has_operator = |wanted: &String| {
+            let names = line.field("operator").unwrap_or_default();
+            names.split(OPERATOR_SEPARATOR).any(|name| name.eq_ignore_ascii_case(wanted))
+        };
+        line.level <= self.level
+            && (self.since_us..self.until_us).contains(&line.time_us)
+            && self.job.as_deref().is_none_or(|job| line.field("job_id") == Some(job))
+            && self.operator.as_ref().is_none_or(has_operator)
+    }
+}
+
+/// What is looked for.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Query {
+    pub(crate) selection: Selection,
+    /// Without one all lines match.
+    pub(crate) pattern: Option<Pattern>,
+    /// Whether those lines match in which the pattern is not found.
+    pub(crate) is_inverted: bool,
+    /// How many lines before a match are shown with it.
+    pub(crate) before: usize,
+    /// How many lines after it.
+    pub(crate) after: usize,
+}
+
+impl Query {
+    pub(crate) fn has_context(&self) -> bool {
+        self.before > 0 || self.after > 0
+    }
+
+    /// Tells whether a block may have matches.
+    pub(crate) fn may_match(&self, stats: &Stats, grams: Option<&Grams>) -> bool {
+        let needed = self.pattern.as_ref().filter(|_| !self.is_inverted);
+        let has_pattern = |grams| needed.is_none_or(|pattern| pattern.may_be_in(grams));
+        self.selection.may_take(stats, grams) && grams.is_none_or(has_pattern)
+    }
+
+    /// Returns the lines of a block that are selected, and whether each matches. None, where it is known without
+    /// looking at them that none is shown.
+    pub(crate) fn lines<'a>(&'a self, block: &'a Block) -> impl Iterator<Item = (Line<'a>, bool)> {
+        let takes_all = self.selection.takes_all(&block.stats);
+        let ends = self.pattern.as_ref().map(|pattern| pattern.ends(block.text()));
+        let is_futile =
+            ends.as_ref().is_some_and(Vec::is_empty) && !self.is_inverted && !self.has_context();
+        let (mut ends, mut next) = (ends.map(|ends| ends.into_iter().peekable()), 0);
+        let lines = block.lines().take_while(move |_| !is_futile).map(move |line| {
+            next += line.text.len() + 1;
+            let is_found =
+                ends.as_mut().is_none_or(|ends| ends.next_if(|end| *end < next).is_some());
+            (line, is_found != self.is_inverted)
+        });
+        lines.filter(move |(line, _)| takes_all || self.selection.takes(line))
+    }
+
+    /// Counts the matches of a block.
+    pub(crate) fn count(&self, block: &Block) -> u64 {
+        if !self.selection.takes_all(&block.stats) {
+            return self.lines(block).filter(|(_, is_match)| *is_match).count() as u64;
+        }
+        let all = block.stats.count;
+        let found =
+            self.pattern.as_ref().map_or(all, |pattern| pattern.ends(block.text()).len() as u64);
+        if self.is_inverted { all - found } else { found }
+    }
+}

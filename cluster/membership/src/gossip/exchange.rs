@@ -1,0 +1,217 @@
+//! Full exchanges between two nodes, by which a node also becomes a member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_base::time::ClockRef;
+use rainstorm_net::dial::{self, Caller};
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::refusals;
+use rainstorm_proto::membership::membership_client::MembershipClient;
+use rainstorm_proto::membership::membership_server::Membership as MembershipService;
+use rainstorm_proto::membership::{ExchangeReply, ExchangeRequest, ListReply, ListRequest};
+use tokio::net::TcpStream;
+use tonic::{Code, Request, Response, Status};
+use uuid::Uuid;
+
+use super::{Gossip, codec};
+use crate::member::{Member, Membership as _, Role};
+use crate::release;
+use crate::swim::{Claim, Refusal, Update};
+
+/// How long an exchange may take.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a new node may take to accept a connection.
+const REACH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time between two tries to reach a cluster, or to be taken in.
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A cluster that was found.
+#[derive(Debug, Clone)]
+pub struct Contact {
+    pub cluster_id: Uuid,
+    /// `HOST:PORT` of its master.
+    pub master: Arc<str>,
+}
+
+/// Asks the nodes at some addresses, in turn and until one answers, which cluster they are of and who
+/// leads it.
+///
+/// # Errors
+/// The address of a node that does not want this one, and its reason.
+pub async fn find_cluster(
+    addresses: &[String],
+    cluster_id: Option<Uuid>,
+    caller: &Caller,
+    clock: &ClockRef,
+) -> Result<Contact, (String, String)> {
+    let mut warned = false;
+    loop {
+        for address in addresses {
+            let found = exchange(address, cluster_id, Vec::new(), caller).await;
+            let reason = match found {
+                Ok((cluster_id, updates)) => match master_of(&updates) {
+                    Some(master) => return Ok(Contact { cluster_id, master }),
+                    None => "it knows no master".to_owned(),
+                },
+                Err(status) if status.code() == Code::FailedPrecondition => {
+                    return Err((address.clone(), status.message().to_owned()));
+                }
+                Err(status) => match dial::key_trouble(&status) {
+                    Some(trouble) => return Err((address.clone(), trouble.to_owned())),
+                    None => status.message().to_owned(),
+                },
+            };
+            if !warned {
+                tracing::warn!(peer = address, error = reason, "no cluster found yet, trying on");
+            }
+        }
+        warned = true;
+        clock.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Returns where the cluster's master listens.
+fn master_of(updates: &[Arc<Update>]) -> Option<Arc<str>> {
+    let alive = updates.iter().filter(|update| update.claim == Claim::Alive);
+    let mut members = alive.filter_map(|update| update.member.as_ref());
+    let master = members.find(|member| member.roles.contains(&Role::Master));
+    master.map(|member| Arc::clone(&member.address))
+}
+
+/// Tells the node at an address what is known, and returns what it knows, with its cluster's id.
+///
+/// # Errors
+/// Those of the connection; `FAILED_PRECONDITION` where it does not want this node.
+pub(crate) async fn exchange(
+    address: &str,
+    cluster_id: Option<Uuid>,
+    known: Vec<Arc<Update>>,
+    caller: &Caller,
+) -> Result<(Uuid, Vec<Arc<Update>>), Status> {
+    let channel = dial::connection(address, caller)
+        .map_err(|error| Status::failed_precondition(format!("'{address}': {error}")))?;
+    let mut client = MembershipClient::new(channel)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
+    let request = ExchangeRequest {
+        cluster_id: cluster_id.map(codec::bytes).unwrap_or_default(),
+        version: caller.version().to_owned(),
+        updates: known.iter().map(|update| codec::update_to_wire(update)).collect(),
+    };
+    let mut request = Request::new(request);
+    request.set_timeout(TIMEOUT);
+    let explain = |status: Status| {
+        release::explain_refusal(status.message()).map_or(status, Status::failed_precondition)
+    };
+    let reply = client.exchange(request).await.map_err(explain)?;
+    let ExchangeReply { cluster_id, updates } = reply.into_inner();
+    let cluster_id = codec::id(&cluster_id)
+        .ok_or_else(|| Status::failed_precondition("it does not tell its cluster's id"))?;
+    Ok((cluster_id, updates.into_iter().filter_map(codec::update_from_wire).collect()))
+}
+
+/// Refuses nodes of incompatible versions and of other clusters.
+fn check_origin(request: &ExchangeRequest, cluster_id: Uuid, version: &str) -> Result<(), Status> {
+    if let Err(why) = release::check(&request.version, version) {
+        return Err(Status::failed_precondition(format!(
+            "it is of version {}, the cluster of version {version}; {why}",
+            if request.version.is_empty() { "0.0" } else { &request.version }
+        )));
+    }
+    match codec::id(&request.cluster_id) {
+        Some(other) if other != cluster_id => Err(Status::failed_precondition(format!(
+            "its data directory belongs to cluster {other}, and this is cluster {cluster_id}; give \
+             it another one with --data DIR"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses a node that cannot be found where it says.
+async fn reach(address: &str) -> Result<(), Status> {
+    let found = tokio::time::timeout(REACH_TIMEOUT, TcpStream::connect(address)).await;
+    let reason = match found {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no answer within {REACH_TIMEOUT:?}"),
+    };
+    Err(Status::failed_precondition(format!(
+        "it cannot be reached at {address} ({reason}); --advertise says where it can"
+    )))
+}
+
+/// Returns the name and the address of the node that sends a request.
+fn sender_of(request: &Request<ExchangeRequest>) -> (String, String) {
+    // Who tells something begins with itself.
+    let own = request.get_ref().updates.first().and_then(|update| update.member.as_ref());
+    match own {
+        Some(member) => (member.name.clone(), member.address.clone()),
+        None => refusals::sender_of(request),
+    }
+}
+
+/// The service that other nodes exchange by.
+pub struct Exchanging(pub(crate) Arc<Gossip>);
+
+impl Exchanging {
+    /// Refuses a new member whose version is incompatible with any other member. This node may be adjacent to both.
+    fn check_against_members(&self, new: &Member) -> Result<(), Status> {
+        for (member, _) in self.0.members().iter().filter(|(it, _)| it.uuid != new.uuid) {
+            release::check(&new.version, &member.version).map_err(|why| {
+                Status::failed_precondition(format!(
+                    "it is of version {}, member {} of version {}; {why}",
+                    new.version, member.id, member.version
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Takes what a node knows, and with that the node itself, and returns what this one does.
+    async fn answer(&self, request: ExchangeRequest) -> Result<ExchangeReply, Status> {
+        let cluster_id = self.0.cluster_id();
+        check_origin(&request, cluster_id, self.0.version())?;
+        let known: Option<Vec<_>> =
+            request.updates.into_iter().map(codec::update_from_wire).collect();
+        let known = known.ok_or_else(|| Status::invalid_argument("an update that is none"))?;
+        // Who tells something begins with itself.
+        if let Some(member) = known.first().and_then(|update| update.member.as_ref())
+            && !self.0.has(member)
+        {
+            self.check_against_members(member)?;
+            reach(&member.address).await?;
+        }
+        let updates = self.0.exchanged(known).map_err(|refusal| match refusal {
+            Refusal::NameMayBeFree { .. } | Refusal::DirectoryMayBeFree { .. } => {
+                Status::unavailable(refusal.to_string())
+            }
+            _ => Status::failed_precondition(refusal.to_string()),
+        })?;
+        let updates = updates.iter().map(|update| codec::update_to_wire(update)).collect();
+        Ok(ExchangeReply { cluster_id: codec::bytes(cluster_id), updates })
+    }
+}
+
+#[tonic::async_trait]
+impl MembershipService for Exchanging {
+    async fn exchange(
+        &self,
+        request: Request<ExchangeRequest>,
+    ) -> Result<Response<ExchangeReply>, Status> {
+        let (name, address) = sender_of(&request);
+        let answer = self.answer(request.into_inner()).await;
+        // Anything else may pass.
+        if let Err(status) = &answer
+            && status.code() == Code::FailedPrecondition
+        {
+            self.0.refusals().note(&name, &address, status.message());
+        }
+        answer.map(Response::new)
+    }
+
+    async fn list(&self, _: Request<ListRequest>) -> Result<Response<ListReply>, Status> {
+        let members = self.0.list();
+        Ok(Response::new(ListReply { name: self.0.name(), members }))
+    }
+}

@@ -1,0 +1,433 @@
+//! Runs SWIM over the network.
+
+pub(crate) mod codec;
+mod encryption;
+pub(crate) mod exchange;
+mod resolver;
+mod status;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rainstorm_base::ids::unique_id;
+use rainstorm_base::log_target::EVENTS;
+use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_net::dial::Caller;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_net::refusals::Refusals;
+use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::membership::membership_server::MembershipServer;
+use tokio::net::UdpSocket;
+use tokio::sync::{Notify, mpsc, watch};
+use tonic::{Code, Status};
+use uuid::Uuid;
+
+use self::codec::{PACKET_BYTES_MAX, Unusable};
+use self::encryption::{Opener, Sealer};
+use self::exchange::{Exchanging, RETRY_INTERVAL, exchange};
+use self::resolver::Hosts;
+use crate::member::{Event, Health, Member, Membership, Role};
+use crate::release;
+use crate::swim::{Claim, Config, Effect, Packet, Refusal, Swim, Update};
+
+/// How long nothing is received after the socket has failed.
+const SOCKET_PAUSE: Duration = Duration::from_millis(100);
+
+/// A node among the others of its cluster.
+#[derive(Debug)]
+pub struct Gossip {
+    cluster_id: Uuid,
+    caller: Caller,
+    clock: ClockRef,
+    socket: UdpSocket,
+    state: Mutex<State>,
+    /// Something may be due sooner than it was.
+    changed: Notify,
+    /// Why the node has to stop.
+    refused: watch::Sender<Option<String>>,
+    /// Whom the node has refused.
+    refusals: Refusals,
+}
+
+#[derive(Debug)]
+struct State {
+    swim: Swim,
+    subscribers: Vec<mpsc::UnboundedSender<Event>>,
+    hosts: Hosts,
+    /// Seal and open packets, where the cluster has a key.
+    sealing: Option<(Sealer, Opener)>,
+    garbage: u64,
+    foreign: u64,
+}
+
+impl Gossip {
+    /// Makes a node that knows nobody. Others hear of it by [`join`](Self::join), while it
+    /// [runs](Self::run).
+    pub fn new(
+        own: Member,
+        cluster_id: Uuid,
+        socket: UdpSocket,
+        caller: Caller,
+        clock: ClockRef,
+    ) -> Self {
+        let (seed, process) = unique_id().as_u64_pair();
+        let sealing = caller.key().map(|key| {
+            let sealer = Sealer::new(key.clone(), own.uuid, own.incarnation, process as u32);
+            (sealer, Opener::new(key.clone()))
+        });
+        let state = State {
+            swim: Swim::new(Config::default(), own, clock.instant(), seed),
+            subscribers: Vec::new(),
+            hosts: Hosts::default(),
+            sealing,
+            garbage: 0,
+            foreign: 0,
+        };
+        Self {
+            cluster_id,
+            caller,
+            refusals: Refusals::new(Arc::clone(&clock)),
+            clock,
+            socket,
+            state: Mutex::new(state),
+            changed: Notify::new(),
+            refused: watch::Sender::new(None),
+        }
+    }
+
+    pub(crate) fn cluster_id(&self) -> Uuid {
+        self.cluster_id
+    }
+
+    /// Returns what the node is called.
+    pub(crate) fn name(&self) -> String {
+        self.lock().swim.own().id.as_str().to_owned()
+    }
+
+    /// Returns the version of its program.
+    pub(crate) fn version(&self) -> &str {
+        self.caller.version()
+    }
+
+    /// Returns how many packets were of no use.
+    pub fn dropped_packets(&self) -> u64 {
+        let state = self.lock();
+        state.garbage + state.foreign
+    }
+
+    pub fn refusals(&self) -> &Refusals {
+        &self.refusals
+    }
+
+    /// Returns the service by which others exchange with this node.
+    pub fn service(self: &Arc<Self>) -> MembershipServer<Exchanging> {
+        MembershipServer::new(Exchanging(Arc::clone(self)))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// Becomes a member by the node at an address, however long that takes. While that node does not answer, the
+    /// seeds are tried too.
+    ///
+    /// # Errors
+    /// Why that node does not take this one in.
+    pub async fn join(self: &Arc<Self>, address: &str, seeds: &[String]) -> Result<(), String> {
+        let mut warned = false;
+        loop {
+            match self.exchange_all(address).await {
+                Ok(()) => return Ok(()),
+                Err(status) if status.code() == Code::FailedPrecondition => {
+                    return Err(status.message().to_owned());
+                }
+                Err(status) if !warned => {
+                    let error = status.message();
+                    tracing::warn!(peer = address, error, "not taken in yet, trying on");
+                    warned = true;
+                }
+                Err(_) => {}
+            }
+            for seed in seeds.iter().filter(|seed| *seed != address) {
+                if self.exchange_all(seed).await.is_ok() {
+                    return Ok(());
+                }
+            }
+            self.clock.sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Tells the node at an address all that is known, and takes what that knows.
+    ///
+    /// # Errors
+    /// `FAILED_PRECONDITION` where it does not want this node; anything else may pass.
+    pub(crate) async fn exchange_all(self: &Arc<Self>, address: &str) -> Result<(), Status> {
+        let known = self.lock().swim.everything();
+        let found = exchange(address, Some(self.cluster_id), known, &self.caller).await;
+        let (_, updates) = found?;
+        self.change(|swim, now, effects| swim.merge(now, updates, effects));
+        Ok(())
+    }
+
+    /// Asks which node listens at an address, and exchanges with it unless it is a member or this node itself.
+    ///
+    /// # Errors
+    /// Those of [`exchange_all`](Self::exchange_all).
+    pub async fn meet_seed(self: &Arc<Self>, address: &str) -> Result<Uuid, Status> {
+        let (_, updates) =
+            exchange(address, Some(self.cluster_id), Vec::new(), &self.caller).await?;
+        // A reply begins with its sender.
+        let node = updates.first().map(|update| update.node);
+        let node = node.ok_or_else(|| Status::unavailable("the node does not identify itself"))?;
+        if self.members().iter().all(|(member, _)| member.uuid != node) {
+            self.exchange_all(address).await?;
+        }
+        Ok(node)
+    }
+
+    /// Has this node stop.
+    pub fn refuse(&self, reason: String) {
+        self.refused.send_replace(Some(reason));
+    }
+
+    /// Takes and sends packets until it is dropped.
+    pub async fn run(self: Arc<Self>) {
+        let mut datagram = [0; PACKET_BYTES_MAX + 1];
+        loop {
+            let due = self.lock().swim.next_timeout();
+            tokio::select! {
+                received = self.socket.recv_from(&mut datagram) => match received {
+                    Ok((length, source)) => self.take(&datagram[..length], source),
+                    Err(error) => {
+                        tracing::warn!(error = %error, "receiving packets of other nodes");
+                        self.clock.sleep(SOCKET_PAUSE).await;
+                    }
+                },
+                () = self.clock.sleep_until(due) => {
+                    self.change(Swim::handle_timeout);
+                }
+                () = self.changed.notified() => {}
+            }
+        }
+    }
+
+    /// Tells the others that this node leads the masters, in which term, or does not any more.
+    pub fn leads(self: &Arc<Self>, leading_term: u64) {
+        self.change(|swim, now, _| {
+            let own = Member { leading_term, ..(**swim.own()).clone() };
+            swim.tell_of_self(now, own);
+        });
+    }
+
+    /// Says farewell to the others.
+    pub fn leave(self: &Arc<Self>) {
+        self.change(Swim::leave);
+    }
+
+    /// Returns once the node has to stop, and why.
+    pub async fn refused(&self) -> String {
+        let mut refused = self.refused.subscribe();
+        match refused.wait_for(Option::is_some).await.map(|reason| reason.clone()) {
+            Ok(Some(reason)) => reason,
+            // The sender is in `self`.
+            _ => std::future::pending().await,
+        }
+    }
+
+    /// Tells whether a node takes part already.
+    pub(crate) fn has(&self, member: &Member) -> bool {
+        let state = self.lock();
+        let known = state.swim.others().find(|known| known.member.uuid == member.uuid);
+        known.is_some_and(|known| known.claim <= Claim::Suspect && **known.member == *member)
+    }
+
+    /// Takes what another node knows and returns what this one does.
+    pub(crate) fn exchanged(
+        self: &Arc<Self>,
+        known: Vec<Arc<Update>>,
+    ) -> Result<Vec<Arc<Update>>, Refusal> {
+        self.change(|swim, now, effects| {
+            // Who tells something begins with itself.
+            if let Some(member) = known.first().and_then(|update| update.member.as_ref()) {
+                swim.admit(now, member, effects)?;
+            }
+            if !known.is_empty() {
+                swim.merge(now, known, effects);
+            }
+            Ok(swim.everything())
+        })
+    }
+
+    fn take(self: &Arc<Self>, datagram: &[u8], source: SocketAddr) {
+        let packet = self.lock().read(self.cluster_id, datagram);
+        match packet {
+            Ok(packet) => {
+                let source = source.to_string().into();
+                self.change(|swim, now, effects| {
+                    swim.handle_packet(now, &source, packet, effects);
+                });
+            }
+            Err(unusable) => {
+                let mut state = self.lock();
+                let State { garbage, foreign, .. } = &mut *state;
+                let count = if unusable == Unusable::Foreign { foreign } else { garbage };
+                *count += 1;
+                // Once for each power of two: somebody may send many.
+                if count.is_power_of_two() {
+                    let (garbage, foreign) = (state.garbage, state.foreign);
+                    tracing::warn!(peer = %source, garbage, foreign, "dropped packets so far");
+                }
+            }
+        }
+    }
+
+    /// Changes what the node knows, and does what follows.
+    fn change<T>(
+        self: &Arc<Self>,
+        change: impl FnOnce(&mut Swim, Instant, &mut Vec<Effect>) -> T,
+    ) -> T {
+        let mut effects = Vec::new();
+        let mut state = self.lock();
+        let answer = change(&mut state.swim, self.clock.instant(), &mut effects);
+        let mut packets = Vec::new();
+        for effect in effects {
+            match effect {
+                Effect::Send(address, packet) => {
+                    let (socket, unknown) = state.hosts.find(self.clock.instant(), &address);
+                    if unknown {
+                        tokio::spawn(Arc::clone(self).look_up(address));
+                    }
+                    let packet = socket.map(|to| (to, state.write(self.cluster_id, &packet)));
+                    packets.extend(packet);
+                }
+                Effect::Exchange(address) => drop(tokio::spawn(Arc::clone(self).meet(address))),
+                Effect::Tell(event) => {
+                    log_event(&event, state.swim.own().roles.contains(&Role::Master));
+                    state.subscribers.retain(|subscriber| subscriber.send(event.clone()).is_ok());
+                }
+                Effect::KeepOut(member) => {
+                    let Member { id, address, version, .. } = &*member;
+                    let own = &state.swim.own().version;
+                    if let Err(why) = release::check(version, own) {
+                        let reason = format!(
+                            "it is of version {version}, this node of version {own}; {why}"
+                        );
+                        self.refusals.note(id.as_str(), address, &reason);
+                    }
+                }
+                Effect::Stop(reason) => {
+                    self.refused.send_replace(Some(reason));
+                }
+            }
+        }
+        drop(state);
+        for (to, packet) in packets {
+            // Packets may get lost: where the network is busy they are.
+            let _ = self.socket.try_send_to(&packet, to);
+        }
+        self.changed.notify_one();
+        answer
+    }
+
+    /// Finds out which socket an address means.
+    async fn look_up(self: Arc<Self>, address: Arc<str>) {
+        match tokio::net::lookup_host(&*address).await.map(|mut found| found.next()) {
+            Ok(Some(socket)) => self.lock().hosts.found(&address, socket),
+            Ok(None) => tracing::warn!(peer = &*address, "the host of a node has no address"),
+            Err(error) => {
+                tracing::warn!(peer = &*address, error = %error, "the host of a node is not found");
+            }
+        }
+    }
+
+    /// Exchanges all with the node at an address. Where that fails there are others, and another time.
+    async fn meet(self: Arc<Self>, address: Arc<str>) {
+        if let Err(status) = self.exchange_all(&address).await {
+            tracing::debug!(peer = &*address, error = status.message(), "no exchange");
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing panics while the lock is held.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Logs what becomes of other nodes. All hear of it, so only masters say it loudly.
+fn log_event(event: &Event, is_master: bool) {
+    let (peer, message) = match event {
+        Event::Joined(member) => (&member.id, "node joined"),
+        Event::Left(id) => (id, "node left"),
+        Event::Unreachable(id) => (id, "node does not answer"),
+        Event::Reachable(id) => (id, "node answers again"),
+        Event::Dead(id) => (id, "node is dead"),
+    };
+    match event {
+        _ if !is_master => tracing::debug!(target: EVENTS, %peer, "{message}"),
+        Event::Unreachable(_) | Event::Dead(_) => {
+            tracing::warn!(target: EVENTS, %peer, "{message}");
+        }
+        _ => tracing::info!(target: EVENTS, %peer, "{message}"),
+    }
+}
+
+impl State {
+    /// Writes a packet as it is sent.
+    fn write(&mut self, cluster_id: Uuid, packet: &Packet) -> Vec<u8> {
+        let open = codec::encode(cluster_id, packet);
+        match &mut self.sealing {
+            Some((sealer, _)) => sealer.seal(&open),
+            None => open,
+        }
+    }
+
+    fn read(&mut self, cluster_id: Uuid, datagram: &[u8]) -> Result<Packet, Unusable> {
+        let Some((_, opener)) = &mut self.sealing else {
+            return codec::decode(cluster_id, datagram);
+        };
+        let (sender, open) = opener.open(datagram).ok_or(Unusable::Foreign)?;
+        let packet = codec::decode(cluster_id, &open)?;
+        if packet.from == sender { Ok(packet) } else { Err(Unusable::Garbage) }
+    }
+
+    fn members(&self) -> Vec<(Member, Health)> {
+        let own = ((**self.swim.own()).clone(), Health::Alive);
+        let others = self.swim.others().filter_map(|known| {
+            let health = match known.claim {
+                Claim::Alive => Health::Alive,
+                Claim::Suspect => Health::Unreachable,
+                Claim::Dead | Claim::Left => return None,
+            };
+            Some(((**known.member).clone(), health))
+        });
+        let mut members: Vec<_> = std::iter::once(own).chain(others).collect();
+        members.sort_by(|(one, _), (other, _)| one.id.cmp(&other.id));
+        members
+    }
+}
+
+impl Membership for Gossip {
+    fn members(&self) -> Vec<(Member, Health)> {
+        self.lock().members()
+    }
+
+    fn leader(&self) -> Option<Arc<str>> {
+        let state = self.lock();
+        let others = state.swim.others().filter(|known| known.claim <= Claim::Suspect);
+        let all = others.map(|known| known.member).chain([state.swim.own()]);
+        let leading = all.filter(|member| member.leading_term > 0);
+        leading.max_by_key(|member| member.leading_term).map(|member| Arc::clone(&member.address))
+    }
+
+    fn list(&self) -> Vec<MemberStatus> {
+        let state = self.lock();
+        let (now, now_ms) = (self.clock.instant(), self.clock.now_ms());
+        status::members(&state.swim, now, now_ms)
+    }
+
+    fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let mut state = self.lock();
+        state.subscribers.push(sender);
+        (state.members(), receiver)
+    }
+}

@@ -1,0 +1,64 @@
+//! The members as people see them.
+
+use std::time::Duration;
+
+use rainstorm_base::time::{Instant, TimestampMs};
+use rainstorm_proto::membership::MemberStatus;
+
+use crate::member::{Member, Role};
+use crate::swim::{Claim, Incarnation, Known, Swim};
+
+/// How long a suspected node that is there takes to say so, at most.
+const DENIAL: Duration = Duration::from_millis(500);
+
+/// Lists all that a node knows of, by name.
+pub(crate) fn members(swim: &Swim, now: Instant, now_ms: TimestampMs) -> Vec<MemberStatus> {
+    let at = |since| now_ms - now.since(since).as_millis() as i64;
+    let own = of_member(swim.own(), swim.incarnation(), "alive", at(swim.started()), None);
+    let others = swim.others().map(|known| {
+        let Known { member, incarnation, claim, since, round_trip } = known;
+        of_member(member, incarnation, state(claim, now.since(since)), at(since), round_trip)
+    });
+    let mut members: Vec<_> = std::iter::once(own).chain(others).collect();
+    members.sort_by(|one, other| one.name.cmp(&other.name));
+    members
+}
+
+/// Names what is said of a node since a while.
+fn state(claim: Claim, time: Duration) -> &'static str {
+    match claim {
+        Claim::Alive => "alive",
+        Claim::Suspect if time < DENIAL => "suspect",
+        Claim::Suspect => "unreachable",
+        Claim::Dead => "dead",
+        Claim::Left => "left",
+    }
+}
+
+fn of_member(
+    member: &Member,
+    incarnation: Incarnation,
+    state: &str,
+    since_ms: TimestampMs,
+    round_trip: Option<Duration>,
+) -> MemberStatus {
+    let role = |role: &Role| match role {
+        Role::Master => "master".to_owned(),
+        Role::Worker => "worker".to_owned(),
+    };
+    MemberStatus {
+        name: member.id.as_str().to_owned(),
+        uuid: member.uuid.to_string(),
+        state: state.to_owned(),
+        incarnation: incarnation.number(),
+        roles: member.roles.iter().map(role).collect(),
+        slots: member.slots as u32,
+        rtt_ms: round_trip.map(|time| time.as_micros() as f64 / 1000.0),
+        since_ms,
+        address: member.address.to_string(),
+        version: member.version.to_string(),
+        zone: member.zone.to_string(),
+        leading_term: member.leading_term,
+        admin_state: String::new(),
+    }
+}

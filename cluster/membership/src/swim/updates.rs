@@ -1,0 +1,257 @@
+//! What is said of nodes, and what a node makes of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rainstorm_base::time::Instant;
+use rand::RngExt as _;
+use uuid::Uuid;
+
+use super::member_list::Peer;
+use super::packet::{Claim, Incarnation, Update};
+use super::probe::Purpose;
+use super::{BUSY_EXCHANGE_INTERVAL, Config, Effect, Swim};
+use crate::member::{Event, Member};
+use crate::release;
+
+/// How much later than those that try a suspected node themselves others do so.
+const HEARSAY: Duration = Duration::from_millis(1500);
+
+impl Swim {
+    /// Notes that a node was heard, which it cannot be if it is dead.
+    pub(super) fn hear_from(
+        &mut self,
+        now: Instant,
+        node: Uuid,
+        incarnation: Incarnation,
+        source: &Arc<str>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let known = self.roster.get_mut(node);
+        let Some(peer) = known.filter(|peer| peer.incarnation.boot >= incarnation.boot) else {
+            // Somebody who knows this node and is not known here, or not since its last start.
+            if self.next_exchange > now + BUSY_EXCHANGE_INTERVAL {
+                self.next_exchange = now + BUSY_EXCHANGE_INTERVAL;
+                effects.push(Effect::Exchange(Arc::clone(source)));
+            }
+            return;
+        };
+        if peer.incarnation.boot > incarnation.boot {
+            return;
+        }
+        peer.heard = Some(now);
+        if peer.claim == Claim::Suspect {
+            self.roster.set_deadline(node, now + self.config.suspicion_min);
+        }
+    }
+
+    /// Takes an update.
+    pub(super) fn hear(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
+        if update.node == self.own.uuid {
+            self.defend(now, &update, effects);
+            return;
+        }
+        match update.claim {
+            Claim::Alive => self.greet(now, update, effects),
+            Claim::Suspect => self.suspect(now, &update, effects),
+            Claim::Dead => {
+                let heard = self.roster.get(update.node).and_then(|peer| peer.heard);
+                let is_there = heard.is_some_and(|at| now.since(at) < self.config.suspicion_min);
+                if is_there {
+                    let purpose = Purpose::Verify(Some(update.incarnation));
+                    self.ask(now, update.node, purpose, effects);
+                } else {
+                    self.bury(now, update, effects);
+                }
+            }
+            Claim::Left => self.bury(now, update, effects),
+        }
+    }
+
+    /// Answers what is said of this node.
+    fn defend(&mut self, now: Instant, update: &Update, effects: &mut Vec<Effect>) {
+        let Incarnation { boot, round } = update.incarnation;
+        // Of two with the same start, one goes on.
+        let elsewhere = update.member.as_ref().is_some_and(|it| it.address < self.own.address);
+        if boot > self.incarnation.boot || (boot == self.incarnation.boot && elsewhere) {
+            let address = update.member.as_ref().map_or("another address", |it| &it.address);
+            let reason = format!("a node at {address} has its data directory, or a copy of it");
+            effects.push(Effect::Stop(reason));
+        } else if update.claim != Claim::Alive && update.incarnation >= self.incarnation {
+            self.incarnation.round = round + 1;
+            self.news_begins(now);
+            self.news.add(self.about_self(Claim::Alive));
+        }
+    }
+
+    pub(super) fn about_self(&self, claim: Claim) -> Arc<Update> {
+        let (node, member) = (self.own.uuid, Some(Arc::clone(&self.own)));
+        Arc::new(Update { node, incarnation: self.incarnation, claim, by: node, member })
+    }
+
+    /// Takes in what a node says of itself.
+    fn greet(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
+        let Some(member) = update.member.clone() else { return };
+        let known = self.roster.get(update.node);
+        if known.is_some_and(|peer| peer.incarnation >= update.incarnation) {
+            return;
+        }
+        if release::check(&member.version, &self.own.version).is_err() {
+            self.keep_out(now, &member, &update, effects);
+            return;
+        }
+        if !self.may_have_its_name(now, &member, effects) {
+            return;
+        }
+        let known = self.roster.get(update.node);
+        let same_start = known.filter(|peer| peer.incarnation.boot == update.incarnation.boot);
+        let was = same_start.map(|peer| peer.claim);
+        let renamed = known.filter(|peer| {
+            peer.member.id != member.id && matches!(peer.claim, Claim::Alive | Claim::Suspect)
+        });
+        if let Some(peer) = renamed {
+            effects.push(Effect::Tell(Event::Left(peer.member.id.clone())));
+        }
+        let event = match was {
+            Some(Claim::Alive) => None,
+            Some(Claim::Suspect) => Some(Event::Reachable(member.id.clone())),
+            Some(Claim::Dead | Claim::Left) | None => Some(Event::Joined((*member).clone())),
+        };
+        effects.extend(event.map(Effect::Tell));
+        let mut peer = Peer::new(now, member, update.incarnation, Claim::Alive, update.by);
+        if let Some(known) = known {
+            (peer.heard, peer.round_trip) = (known.heard, known.round_trip);
+        }
+        if was == Some(Claim::Alive) {
+            peer.since = known.map_or(now, |known| known.since);
+        }
+        self.put(now, peer);
+        self.spread(now, update);
+    }
+
+    /// Declares a node dead that has restarted with an incompatible version. Others find
+    /// out for themselves: said of its new start, this would only be denied.
+    fn keep_out(
+        &mut self,
+        now: Instant,
+        member: &Arc<Member>,
+        update: &Update,
+        effects: &mut Vec<Effect>,
+    ) {
+        effects.push(Effect::KeepOut(Arc::clone(member)));
+        let Some(peer) = self.roster.get(update.node) else { return };
+        if matches!(peer.claim, Claim::Alive | Claim::Suspect) {
+            effects.push(Effect::Tell(Event::Dead(peer.member.id.clone())));
+        }
+        let (member, by) = (Arc::clone(member), self.own.uuid);
+        self.put(now, Peer::new(now, member, update.incarnation, Claim::Dead, by));
+    }
+
+    /// Tells whether a node may be taken in under its name. One that is gone, or whose place it has taken,
+    /// has no claim to it any more; of two that are there the one with the smaller UUID keeps it.
+    fn may_have_its_name(
+        &mut self,
+        now: Instant,
+        member: &Arc<Member>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        if member.id == self.own.id || member.address == self.own.address {
+            if member.uuid < self.own.uuid && member.address != self.own.address {
+                let reason = format!("its name is that of the node at {}", member.address);
+                effects.push(Effect::Stop(reason));
+            }
+            return false;
+        }
+        for peer in self.roster.in_place_of(member) {
+            let gone = peer.member.address == member.address || peer.claim == Claim::Suspect;
+            if !gone && peer.member.uuid < member.uuid {
+                return false;
+            }
+            let update = Update { claim: Claim::Dead, ..(*peer.update).clone() };
+            self.bury(now, Arc::new(update), effects);
+        }
+        true
+    }
+
+    /// Takes it that a node is suspected by somebody.
+    pub(super) fn suspect(
+        &mut self,
+        now: Instant,
+        update: &Arc<Update>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let confirmations = self.config.confirmations;
+        let share = self.config.verifiers as f64 / self.roster.len().max(1) as f64;
+        let tries_itself = self.random.random_bool(share.min(1.0));
+        let Some(peer) = self.roster.get_mut(update.node) else { return };
+        if update.incarnation < peer.incarnation || peer.claim > Claim::Suspect {
+            return;
+        }
+        let is_new = peer.claim == Claim::Alive || update.incarnation > peer.incarnation;
+        if is_new {
+            let Update { incarnation, claim, by, .. } = **update;
+            let mut suspected = Peer::new(now, Arc::clone(&peer.member), incarnation, claim, by);
+            (suspected.heard, suspected.round_trip) = (peer.heard, peer.round_trip);
+            // Others give it a last chance before: what they find is heard here.
+            suspected.judged_after = if tries_itself { Duration::ZERO } else { HEARSAY };
+            if peer.claim == Claim::Alive {
+                effects.push(Effect::Tell(Event::Unreachable(peer.member.id.clone())));
+            }
+            self.put(now, suspected);
+        } else if peer.suspected_by.contains(&update.by) || peer.suspected_by.len() > confirmations
+        {
+            return;
+        } else {
+            peer.suspected_by.push(update.by);
+        }
+        self.spread(now, Arc::clone(update));
+        self.set_deadline(update.node);
+        if is_new && update.by != self.own.uuid && tries_itself {
+            self.ask(now, update.node, Purpose::Verify(None), effects);
+        }
+    }
+
+    /// Gives a suspected node the time that its accusers leave it: less, the more they are.
+    fn set_deadline(&mut self, node: Uuid) {
+        let Config { suspicion_min, suspicion_max, confirmations, .. } = self.config;
+        let Some(peer) = self.roster.get(node) else { return };
+        let wanted = confirmations.min(self.roster.len().saturating_sub(1));
+        let others = peer.suspected_by.len().saturating_sub(1).min(wanted);
+        let left = if wanted == 0 {
+            0.0
+        } else {
+            1.0 - ((others + 1) as f64).ln() / ((wanted + 1) as f64).ln()
+        };
+        let time = suspicion_min + suspicion_max.saturating_sub(suspicion_min).mul_f64(left);
+        let since = peer.heard.map_or(peer.since, |heard| heard.max(peer.since));
+        let deadline = since + time + peer.judged_after;
+        self.roster.set_deadline(node, deadline);
+    }
+
+    /// Gives a node up, or lets it go.
+    pub(super) fn bury(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
+        let Some(peer) = self.roster.get(update.node) else { return };
+        if update.incarnation < peer.incarnation || peer.claim >= update.claim {
+            return;
+        }
+        if matches!(peer.claim, Claim::Alive | Claim::Suspect) {
+            let id = peer.member.id.clone();
+            let left = update.claim == Claim::Left;
+            effects.push(Effect::Tell(if left { Event::Left(id) } else { Event::Dead(id) }));
+        }
+        let Update { incarnation, claim, by, .. } = *update;
+        self.put(now, Peer::new(now, Arc::clone(&peer.member), incarnation, claim, by));
+        self.spread(now, update);
+    }
+
+    pub(super) fn put(&mut self, now: Instant, peer: Peer) {
+        if self.roster.len() == 0 {
+            self.next_probe = now + self.some_of(self.config.probe_interval);
+            self.next_exchange = now + self.some_of(self.config.exchange_interval);
+        }
+        if !self.roster.has_given_up() {
+            self.next_recall = now + self.config.recall_interval;
+        }
+        self.roster.put(peer, &mut self.random);
+    }
+}

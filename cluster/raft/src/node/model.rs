@@ -1,0 +1,275 @@
+//! All states of three nodes within bounds, by `stateright`. The nodes are [`Raft`] itself, not a model of it.
+//!
+//! At any step a node may stand for election, propose, send a heartbeat, take a message, or crash; also between
+//! sending and saving. The network holds a few messages at a time, for as long as it likes: it delivers them in any
+//! order and any number of times, and loses any others. Pre-votes are left out, since they only hold elections back;
+//! snapshots and changes of the voters are left to the simulation.
+//!
+//! `RAINSTORM_RAFT_MODEL=3,3,1` sets the bounds: terms, entries in a log, and messages that the network holds.
+
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::sync::Mutex;
+
+use stateright::{Checker as _, Model, Property};
+
+use super::*;
+use crate::simulation::{id, place};
+use crate::wire;
+
+const NODES: usize = 3;
+/// Time stands still: time-outs are steps like any other.
+const NOW: Instant = Instant::from_millis(0);
+
+/// Stands for a value that is [`Interned`].
+type Key = usize;
+
+/// Values by number, each once. They are told apart by all that `Debug` shows, which is every field.
+struct Interned<T> {
+    values: Vec<T>,
+    keys: HashMap<String, Key>,
+}
+
+impl<T: Debug> Interned<T> {
+    fn new() -> Self {
+        Self { values: Vec::new(), keys: HashMap::new() }
+    }
+
+    fn key(&mut self, value: T) -> Key {
+        *self.keys.entry(format!("{value:?}")).or_insert_with(|| {
+            self.values.push(value);
+            self.values.len() - 1
+        })
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Input {
+    /// An election, or a leader's heartbeat.
+    Timeout,
+    Propose,
+    Deliver(Key),
+}
+
+/// What a node is after a step, and what it has sent.
+type Outcome = (Key, Vec<Key>);
+
+/// The states of single nodes and their steps. They are few beside those of the cluster, and computed once.
+struct Steps {
+    nodes: Interned<Raft>,
+    /// With sender and receiver.
+    messages: Interned<(Uuid, Uuid, Message)>,
+    outcomes: HashMap<(Key, Input), Vec<Outcome>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct State {
+    nodes: [Key; NODES],
+    /// Sorted.
+    network: Vec<Key>,
+    /// Who was the first to lead each term.
+    leaders: Vec<Option<Uuid>>,
+    /// For each index that any node has applied: the entry's term, and the node's at that time.
+    applied: Vec<(Term, Term)>,
+}
+
+struct Cluster {
+    terms: Term,
+    entries: Index,
+    messages: usize,
+    /// Whether a crash makes a node forget its vote, which has to be found out.
+    forgets_votes: bool,
+    steps: Mutex<Steps>,
+}
+
+fn start(own: Uuid, ballot: Ballot, entries: Vec<Entry>) -> Raft {
+    let group = Group { voters: (0..NODES).map(id).collect(), ..Group::default() };
+    let saved = Saved { ballot, base: Position::default(), group, entries };
+    Raft::new(Config::default(), own, saved, NOW, 0)
+}
+
+impl Steps {
+    /// Interns a node, less what only says when it times out and whom it asks for reads.
+    fn outcome(&mut self, raft: Raft, sent: Vec<(Uuid, Message)>) -> Outcome {
+        let sent = sent
+            .into_iter()
+            .map(|(to, message)| self.messages.key((raft.own, to, message)))
+            .collect();
+        let random = Xoshiro256PlusPlus::seed_from_u64(0);
+        (self.nodes.key(Raft { random, deadline: NOW, heard: NOW, leader: None, ..raft }), sent)
+    }
+}
+
+impl Cluster {
+    fn new(bounds: &str) -> Self {
+        let bounds: Vec<u64> = bounds.split(',').map(|bound| bound.parse().unwrap()).collect();
+        let steps =
+            Steps { nodes: Interned::new(), messages: Interned::new(), outcomes: HashMap::new() };
+        Self {
+            terms: bounds[0],
+            entries: bounds[1],
+            messages: bounds[2] as usize,
+            forgets_votes: false,
+            steps: Mutex::new(steps),
+        }
+    }
+
+    /// Returns what an input may lead to: a crash before anything is saved, or all of the work.
+    fn step(&self, steps: &mut Steps, node: Key, input: Input) -> Vec<Outcome> {
+        let mut raft = steps.nodes.values[node].clone();
+        let vote = raft.ballot.vote.filter(|_| !self.forgets_votes);
+        let crashed = start(raft.own, Ballot { vote, ..raft.ballot }, raft.behind(0));
+        match input {
+            Input::Timeout if raft.leads() => raft.beat(NOW),
+            Input::Timeout => raft.ask_for_votes(NOW, false),
+            Input::Propose => _ = raft.propose(vec![wire::bytes(raft.own)]),
+            Input::Deliver(message) => {
+                let (from, _, message) = steps.messages.values[message].clone();
+                raft.handle_message(NOW, from, message);
+            }
+        }
+        if raft.ballot.term > self.terms || raft.last().index > self.entries {
+            return vec![steps.outcome(crashed, Vec::new())];
+        }
+        let (mut work, mut sent) = (raft.take_work(), Vec::new());
+        let crashed = steps.outcome(crashed, work.messages.clone());
+        while !work.is_empty() {
+            assert!(!work.contradicted, "a node was told to undo what it had applied");
+            raft.saved(NOW);
+            sent.extend(work.messages.into_iter().chain(work.promises));
+            work = raft.take_work();
+        }
+        vec![crashed, steps.outcome(raft, sent)]
+    }
+
+    /// Tells whether something holds of all nodes, each with every one.
+    fn all_pairs(&self, state: &State, holds: impl Fn(&Raft, &Raft) -> bool) -> bool {
+        let steps = self.steps.lock().unwrap();
+        let nodes = state.nodes.map(|node| &steps.nodes.values[node]);
+        (0..NODES).all(|number| holds(nodes[number], nodes[(number + 1) % NODES]))
+    }
+
+    fn all(&self, state: &State, holds: impl Fn(&Raft) -> bool) -> bool {
+        self.all_pairs(state, |node, _| holds(node))
+    }
+}
+
+/// Returns all ways to keep so many of some messages. To keep fewer adds nothing, as none has to be delivered.
+fn choices(mut messages: Vec<Key>, kept: usize) -> impl Iterator<Item = Vec<Key>> {
+    messages.sort_unstable();
+    messages.dedup();
+    let kept = kept.min(messages.len()) as u32;
+    let masks = (0_u32..1 << messages.len()).filter(move |mask| mask.count_ones() == kept);
+    masks.map(move |mask| {
+        (0..messages.len()).filter(|bit| mask >> bit & 1 == 1).map(|bit| messages[bit]).collect()
+    })
+}
+
+impl Model for Cluster {
+    type State = State;
+    /// A node, its input, and what it and the network are afterwards.
+    type Action = (usize, Input, Key, Vec<Key>);
+
+    fn init_states(&self) -> Vec<State> {
+        let mut steps = self.steps.lock().unwrap();
+        let new = |number| start(id(number), Ballot::default(), Vec::new());
+        let nodes = std::array::from_fn(|number| steps.outcome(new(number), Vec::new()).0);
+        let leaders = vec![None; self.terms as usize + 1];
+        vec![State { nodes, network: Vec::new(), leaders, applied: Vec::new() }]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Self::Action>) {
+        let steps = &mut *self.steps.lock().unwrap();
+        let own =
+            (0..NODES).flat_map(|number| [(number, Input::Timeout), (number, Input::Propose)]);
+        let deliver =
+            |message: &Key| (place(steps.messages.values[*message].1), Input::Deliver(*message));
+        for (number, input) in own.chain(state.network.iter().map(deliver)).collect::<Vec<_>>() {
+            let node = state.nodes[number];
+            if !steps.outcomes.contains_key(&(node, input)) {
+                let outcomes = self.step(steps, node, input);
+                steps.outcomes.insert((node, input), outcomes);
+            }
+            for (next, sent) in &steps.outcomes[&(node, input)] {
+                if *next != node || !sent.is_empty() {
+                    let networks = choices([&state.network[..], sent].concat(), self.messages);
+                    actions.extend(networks.map(|network| (number, input, *next, network)));
+                }
+            }
+        }
+    }
+
+    fn next_state(
+        &self,
+        state: &State,
+        (number, input, node, network): Self::Action,
+    ) -> Option<State> {
+        let mut next = State { network, ..state.clone() };
+        next.nodes[number] = node;
+        let steps = self.steps.lock().unwrap();
+        let raft = &steps.nodes.values[node];
+        if raft.leads() {
+            // Symmetry: but for the names of the nodes, each run is one in which 0 is the first to lead, elected by 1.
+            if let Input::Deliver(vote) = input
+                && state.leaders.iter().all(Option::is_none)
+                && (number, place(steps.messages.values[vote].0)) != (0, 1)
+            {
+                return None;
+            }
+            next.leaders[raft.ballot.term as usize].get_or_insert(raft.own);
+        }
+        let new = raft.log.range(next.applied.len() as Index + 1, raft.handed_out);
+        next.applied.extend(new.iter().map(|entry| (entry.at.term, raft.ballot.term)));
+        Some(next)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![
+            Property::always("election safety", |cluster: &Self, state| {
+                cluster.all(state, |node| {
+                    !node.leads() || state.leaders[node.ballot.term as usize] == Some(node.own)
+                })
+            }),
+            Property::always("log matching", |cluster: &Self, state| {
+                cluster.all_pairs(state, |one, other| {
+                    let shared = (1..=one.last().index)
+                        .rfind(|index| one.position(*index) == other.position(*index));
+                    shared.is_none_or(|index| one.log.range(1, index) == other.log.range(1, index))
+                })
+            }),
+            Property::always("leader completeness", |cluster: &Self, state| {
+                cluster.all(state, |node| {
+                    !node.leads()
+                        || (1..).zip(&state.applied).all(|(index, (term, applied_in))| {
+                            node.ballot.term < *applied_in || node.log.term_at(index) == Some(*term)
+                        })
+                })
+            }),
+            Property::always("state machine safety", |cluster: &Self, state| {
+                cluster.all(state, |node| {
+                    (1..=node.handed_out)
+                        .zip(&state.applied)
+                        .all(|(index, (term, _))| node.log.term_at(index) == Some(*term))
+                })
+            }),
+            Property::sometimes(
+                "a leader commits an entry of an earlier one",
+                |_, state: &State| state.applied.iter().any(|(term, applied_in)| term < applied_in),
+            ),
+        ]
+    }
+}
+
+#[test]
+fn all_states_within_the_bounds_are_safe() {
+    let bounds = std::env::var("RAINSTORM_RAFT_MODEL").unwrap_or("2,2,1".to_owned());
+    let checker = Cluster::new(&bounds).checker().spawn_bfs().join();
+    println!("{} states within {bounds}", checker.unique_state_count());
+    checker.assert_properties();
+}
+
+#[test]
+fn a_disk_that_forgets_votes_is_found_out() {
+    let cluster = Cluster { forgets_votes: true, ..Cluster::new("1,1,1") };
+    cluster.checker().spawn_bfs().join().assert_any_discovery("election safety");
+}

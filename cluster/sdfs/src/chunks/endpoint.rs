@@ -1,0 +1,156 @@
+//! One node that holds chunks: this one, or another over gRPC.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use rainstorm_net::deadline::Connection;
+use rainstorm_net::limits::MAX_MESSAGE_BYTES;
+use rainstorm_proto::chunks as proto;
+use rainstorm_proto::chunks::chunks_client::ChunksClient;
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+use super::id::ChunkId;
+use super::store::ChunkStore;
+use crate::error::{FsError, Result};
+use crate::peers::{Peers, remote};
+use crate::threads::Threads;
+
+/// How long a node may take for a chunk.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How sure a node is to make that it has a chunk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// Its inventory says so.
+    Listed,
+    /// It has just been [confirmed](ChunkStore::confirm).
+    Read,
+}
+
+/// What is asked of a node about its own disk.
+#[async_trait]
+pub(crate) trait Holder: Send + Sync {
+    /// Stores a chunk durably.
+    async fn put(&self, id: ChunkId, content: Bytes) -> Result<()>;
+
+    /// Returns a chunk; an error of the kind `Data` where it is missing or damaged.
+    async fn get(&self, id: ChunkId) -> Result<Bytes>;
+
+    /// Returns those of some chunks that it has.
+    async fn which(&self, ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>>;
+}
+
+/// The way to other nodes.
+pub(crate) trait Nodes: Debug + Send + Sync {
+    /// Returns those that are believed to answer.
+    fn reachable(&self) -> BTreeSet<Uuid>;
+
+    fn holder(&self, node: Uuid) -> Result<Arc<dyn Holder>>;
+}
+
+/// The disk of this node.
+#[derive(Debug)]
+pub(crate) struct Shelf {
+    pub(super) node: Uuid,
+    pub(super) store: Arc<ChunkStore>,
+    pub(super) threads: Threads,
+    /// Whether it takes nothing any more.
+    pub(super) is_leaving: AtomicBool,
+    /// Rung when there is something to tidy up.
+    pub(super) bell: Notify,
+}
+
+impl Shelf {
+    /// Tells whether it has a chunk, as far as is known without looking.
+    pub(super) fn holds(&self, id: &ChunkId) -> bool {
+        self.store.held().get(id.as_bytes()).is_some()
+    }
+
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&ChunkStore) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let store = Arc::clone(&self.store);
+        self.threads.blocking(move || work(&store)).await
+    }
+}
+
+#[async_trait]
+impl Holder for Shelf {
+    async fn put(&self, id: ChunkId, content: Bytes) -> Result<()> {
+        if self.is_leaving.load(Ordering::Relaxed) {
+            return Err(FsError::unavailable(format!("node {} is leaving", self.node)));
+        }
+        self.blocking(move |store| store.put(&id, &[content])).await
+    }
+
+    async fn get(&self, id: ChunkId) -> Result<Bytes> {
+        if !self.holds(&id) {
+            return Err(FsError::corrupt(format!("chunk {id}"), "it is missing"));
+        }
+        let read = self.blocking(move |store| store.read(&id)).await;
+        if !self.holds(&id) {
+            self.bell.notify_one();
+        }
+        read
+    }
+
+    async fn which(&self, mut ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>> {
+        ids.retain(|id| self.holds(id));
+        let listed = ids.len();
+        if proof == Proof::Read {
+            ids = self
+                .blocking(|store| Ok(ids.into_iter().filter(|id| store.confirm(id)).collect()))
+                .await?;
+        }
+        if ids.len() < listed {
+            self.bell.notify_one();
+        }
+        Ok(ids)
+    }
+}
+
+impl Nodes for Peers {
+    fn reachable(&self) -> BTreeSet<Uuid> {
+        self.alive().into_keys().collect()
+    }
+
+    fn holder(&self, node: Uuid) -> Result<Arc<dyn Holder>> {
+        let client = ChunksClient::new(self.channel(node)?);
+        Ok(Arc::new(Peer(client.max_decoding_message_size(MAX_MESSAGE_BYTES))))
+    }
+}
+
+struct Peer(ChunksClient<Connection>);
+
+#[async_trait]
+impl Holder for Peer {
+    async fn put(&self, id: ChunkId, content: Bytes) -> Result<()> {
+        let request = limited(proto::Chunk { hash: id.to_wire(), content });
+        self.0.clone().put(request).await.map(drop).map_err(|status| remote(&status))
+    }
+
+    async fn get(&self, id: ChunkId) -> Result<Bytes> {
+        let reply = self.0.clone().get(limited(proto::GetRequest { hash: id.to_wire() })).await;
+        Ok(reply.map_err(|status| remote(&status))?.into_inner().content)
+    }
+
+    async fn which(&self, ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>> {
+        let hashes = ids.into_iter().map(ChunkId::to_wire).collect();
+        let request = proto::ConfirmRequest { hashes, listed: proof == Proof::Listed };
+        let reply = self.0.clone().confirm(request).await.map_err(|status| remote(&status))?;
+        Ok(reply.into_inner().hashes.iter().filter_map(|hash| ChunkId::from_slice(hash)).collect())
+    }
+}
+
+fn limited<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(CHUNK_TIMEOUT);
+    request
+}

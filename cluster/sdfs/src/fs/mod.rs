@@ -1,0 +1,331 @@
+//! A node's files.
+
+pub(crate) mod append;
+mod layout;
+mod quorum;
+pub(crate) mod read;
+pub(crate) mod staging;
+pub(crate) mod upload;
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::{self, StreamExt, TryStreamExt};
+use rainstorm_base::time::ClockRef;
+use rainstorm_raft::Term;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use self::staging::Drafts;
+use self::upload::{PutTarget, Upload};
+use crate::chunks::id::ChunkId;
+use crate::chunks::node::Chunks;
+use crate::chunks::references::{Pins, References};
+use crate::chunks::remote_catalog::Remote;
+use crate::chunks::repair::Catalogue;
+use crate::chunks::replicas::CONCURRENT_CHUNKS;
+use crate::config::Config;
+use crate::error::{FsError, Result};
+use crate::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
+use crate::log::stored::StoredLog;
+use crate::log::transport::{Lines, Network};
+use crate::metadata::command::{Operation, Request, RequestId};
+use crate::metadata::record::INLINE_BYTES;
+use crate::metadata::table::Table;
+use crate::peers::Addresses;
+use crate::ring::inventory::comparison::{Answer, Summary};
+use crate::ring::layout::Epoch;
+use crate::threads::Threads;
+
+/// The files of a node. Cheap to clone. Disk work is done on the blocking threads of the runtime
+/// that opened it, whichever runtime calls.
+#[derive(Clone)]
+pub struct Sdfs {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    config: Config,
+    chunks: Chunks,
+    references: Arc<References>,
+    table: Arc<Table>,
+    replica: Replica,
+    network: Option<Arc<Network>>,
+    drafts: Mutex<Drafts>,
+    /// Held while the tail of a file is moved into chunks.
+    spilling: tokio::sync::Mutex<()>,
+}
+
+impl Sdfs {
+    /// Opens the files of a directory and recovers what was acknowledged. The current tokio
+    /// runtime lends its blocking threads.
+    ///
+    /// # Errors
+    /// `Corrupt` where the log or a snapshot is damaged, `Version`, `Io`.
+    pub async fn open(config: Config) -> Result<Self> {
+        let files = config.clone();
+        let stored = Threads::current().blocking(move || StoredLog::open_or_found(&files)).await?;
+        Self::start(config, stored).await
+    }
+
+    /// Opens the files of a directory whose log has been read.
+    pub async fn start(config: Config, stored: StoredLog) -> Result<Self> {
+        let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
+        let fs = Threads::current().blocking(open).await?;
+        tokio::spawn(fs.keep_tidy());
+        Ok(fs)
+    }
+
+    /// Starts the log beside a node's chunks, blocking on the disk.
+    pub(crate) fn assemble(chunks: Chunks, config: Config, stored: StoredLog) -> Result<Self> {
+        let network = || Arc::new(Network::new(&config, Handle::current()));
+        let network = config.masters.is_some().then(network);
+        let peers: Arc<dyn LogPeers> = match &network {
+            Some(network) => Arc::new(Lines(Arc::clone(network))),
+            None => Arc::new(Alone),
+        };
+        let (references, lead, drafts, spilling) = Default::default();
+        let replica = replica::Config {
+            stored,
+            node: config.node,
+            clock: Arc::clone(&config.clock),
+            peers,
+            lead,
+        };
+        let (replica, table) = Replica::open(replica, Arc::clone(&references), Handle::current())?;
+        let inner = Inner { config, chunks, references, table, replica, network, drafts, spilling };
+        Ok(Self { inner: Arc::new(inner) })
+    }
+
+    /// Keeps the node's disk in order for as long as the files are open.
+    pub(crate) fn keep_tidy(&self) -> impl Future<Output = ()> + use<> {
+        // Chunks of writes that a crash cut off are not needed now.
+        self.inner.chunks.ring_bell();
+        let files = Arc::downgrade(&self.inner);
+        self.inner
+            .chunks
+            .clone()
+            .keep_tidy(move || Some(Arc::new(Self { inner: files.upgrade()? }) as _))
+    }
+
+    /// Returns the term in which this node leads.
+    ///
+    /// # Errors
+    /// `NotLeading`, or why nobody does.
+    pub(crate) fn own_term(&self) -> Result<Term> {
+        let term = self.lead().borrow().own_term;
+        term.ok_or_else(|| self.name_the_missing(FsError::NotLeading))
+    }
+
+    /// Returns the way to the other masters, where there may be any.
+    pub(crate) fn network(&self) -> Option<&Network> {
+        self.inner.network.as_deref()
+    }
+
+    /// Returns the nodes that answer.
+    pub(crate) fn addresses(&self) -> Addresses {
+        self.inner.network.as_ref().map(|network| network.peers().alive()).unwrap_or_default()
+    }
+
+    /// Returns the node that has the files.
+    pub fn node(&self) -> Uuid {
+        self.inner.config.node
+    }
+
+    /// Returns who leads the masters, now and after each change.
+    #[must_use]
+    pub fn lead(&self) -> watch::Receiver<Lead> {
+        self.inner.replica.lead()
+    }
+
+    /// Returns the chunks of the cluster and of this node, which are where the log says.
+    pub fn chunks(&self) -> &Chunks {
+        self.inner.chunks.holders().lay_out(&self.epoch_now());
+        &self.inner.chunks
+    }
+
+    /// Returns who has chunks, by the log.
+    pub(crate) fn epoch_now(&self) -> Arc<Epoch> {
+        self.inner.table.epoch()
+    }
+
+    pub(crate) fn clock(&self) -> &ClockRef {
+        &self.inner.config.clock
+    }
+
+    pub(crate) fn table(&self) -> &Table {
+        &self.inner.table
+    }
+
+    pub(crate) fn spilling(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.spilling
+    }
+
+    /// Tells whether records may hold so many more bytes of content.
+    pub(crate) fn has_inline_budget(&self, bytes: usize) -> bool {
+        self.table().inline_bytes() + bytes as u64 <= self.inner.config.inline_bytes_max
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.inner.config
+    }
+
+    pub(crate) fn references(&self) -> &Arc<References> {
+        &self.inner.references
+    }
+
+    pub(crate) fn drafts(&self) -> MutexGuard<'_, Drafts> {
+        self.inner.drafts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the node of the masters' log.
+    pub fn replica(&self) -> &Replica {
+        &self.inner.replica
+    }
+
+    /// Returns once all that has been written until now, at any master, can be read here.
+    ///
+    /// # Errors
+    /// `NotLeading` where no master leads.
+    pub(crate) async fn catch_up(&self) -> Result<()> {
+        self.inner.replica.catch_up().await.map_err(|error| self.name_the_missing(error))
+    }
+
+    /// Writes a file whose bytes are at hand. Returns its etag.
+    pub(crate) async fn put(&self, pieces: Vec<Bytes>, target: PutTarget) -> Result<Uuid> {
+        let size = pieces.iter().map(Bytes::len).sum::<usize>();
+        self.check_space(size as u64)?;
+        if size > INLINE_BYTES {
+            self.catch_up().await?;
+            // What cannot succeed should not write chunks first. The commit decides.
+            self.table().check(target.request_id, &target.path, &target.condition)?;
+        }
+        let mut upload = Upload::new(self.clone(), target);
+        let pending = pieces.into_iter().flat_map(|piece| upload.push(piece)).collect::<Vec<_>>();
+        stream::iter(pending).buffer_unordered(CONCURRENT_CHUNKS).try_collect::<()>().await?;
+        upload.complete().await
+    }
+
+    /// Starts writing a file whose bytes are still to come.
+    pub(crate) fn upload(&self, target: PutTarget) -> Upload {
+        Upload::new(self.clone(), target)
+    }
+
+    /// Removes a file; one that is not there is removed already.
+    pub(crate) async fn delete(&self, path: &str, id: RequestId) -> Result<()> {
+        let operation = Operation::Delete { path: path.into() };
+        self.submit(Request { id, operation }, Vec::new()).await
+    }
+
+    /// Copies a file, or moves it; both share its chunks and are atomic on this node.
+    pub(crate) async fn copy(
+        &self,
+        from: &str,
+        to: &str,
+        create: bool,
+        remove: bool,
+        id: RequestId,
+    ) -> Result<()> {
+        let operation = Operation::Copy { from: from.into(), to: to.into(), create, remove };
+        self.submit(Request { id, operation }, Vec::new()).await
+    }
+
+    /// Removes the chunks of this node that nobody needs any more and returns how many.
+    ///
+    /// # Errors
+    /// `NotLeading` where no master tells, `Io`.
+    pub async fn collect_chunks(&self) -> Result<usize> {
+        self.chunks().tidy(self).await
+    }
+
+    pub(crate) async fn submit(&self, request: Request, pins: Vec<Pins>) -> Result<()> {
+        self.inner
+            .replica
+            .submit(request, pins)
+            .await
+            .map_err(|error| self.name_the_missing(error))?;
+        if self.inner.references.take_garbage() {
+            self.inner.chunks.ring_bell();
+        }
+        Ok(())
+    }
+
+    /// Refuses what would eat into what is held back of this disk, or of most masters'. The kernel knows that without the disk, in less time
+    /// than it takes to wake another thread.
+    pub(crate) fn check_space(&self, needed_bytes: u64) -> Result<()> {
+        crate::space::check_disk(
+            &*self.inner.config.disk,
+            &self.inner.config.directory,
+            needed_bytes,
+        )?;
+        let voters = || self.lead().borrow().voters.clone();
+        self.network().map_or(Ok(()), |network| network.check_space(voters))
+    }
+
+    /// Finds out what the index chunks list that have not been read yet.
+    async fn read_indexes(&self) {
+        let references = &self.inner.references;
+        let read = |id| async move {
+            match self.chunks().read_index(id).await {
+                Ok(listed) => references.note_index(id, listed),
+                // Its owners warn of it.
+                Err(error) => tracing::debug!(error = %error, "no chunks are collected for now"),
+            }
+        };
+        stream::iter(references.unread_indexes())
+            .for_each_concurrent(CONCURRENT_CHUNKS, read)
+            .await;
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.chunks.close();
+        // Whoever keeps the disk tidy finds that there is nothing more to do.
+        self.chunks.ring_bell();
+        if let Some(network) = &self.network {
+            network.close();
+        }
+    }
+}
+
+#[async_trait]
+impl Catalogue for Sdfs {
+    async fn epoch(&self) -> Result<Epoch> {
+        Ok((*self.epoch_now()).clone())
+    }
+
+    async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>> {
+        self.read_indexes().await;
+        Ok(self.inner.references.answer(&question))
+    }
+
+    async fn unneeded(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkId>> {
+        self.drafts().expire(self.clock().instant());
+        let lead = self.lead().borrow().clone();
+        if lead.own_term.is_some() {
+            self.catch_up().await?;
+            // Catching up may have found another leader, whose pins are not known here.
+            if self.lead().borrow().own_term != lead.own_term {
+                return Err(FsError::NotLeading);
+            }
+            if !self.knows_all_drafts() {
+                return Ok(Vec::new());
+            }
+            self.read_indexes().await;
+            return Ok(self.inner.references.unneeded(chunks));
+        }
+        let (leader, network) =
+            lead.leader.zip(self.inner.network.as_ref()).ok_or(FsError::NotLeading)?;
+        Remote::new(network.peers().channel(leader)?).unneeded(chunks).await
+    }
+}
+
+impl fmt::Debug for Sdfs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sdfs").field("directory", &self.inner.config.directory).finish()
+    }
+}

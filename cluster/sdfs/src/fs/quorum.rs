@@ -1,0 +1,91 @@
+//! Whether most masters are there, and which are not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use uuid::Uuid;
+
+use super::Sdfs;
+use crate::config::Config;
+use crate::error::{FsError, Result};
+
+/// Says what the voters are called, a line for each: after a restart the membership knows only those that run.
+const NAMES_FILE: &str = "voters";
+
+impl Sdfs {
+    /// Says who is missing where that is why nothing is decided.
+    pub fn name_the_missing(&self, error: FsError) -> FsError {
+        let outcome = match error {
+            FsError::NotLeading => "",
+            FsError::Unsettled => "; whether the request was done is not known",
+            _ => return error,
+        };
+        self.lack_of_majority().map_or(error, |reason| FsError::unavailable(reason + outcome))
+    }
+
+    /// Names the voters that are missing, if the others are no majority.
+    pub(crate) fn lack_of_majority(&self) -> Option<String> {
+        let voters = self.lead().borrow().voters.clone();
+        self.lack_among(&voters)
+    }
+
+    /// Refuses to do without a master unless the other voters could decide.
+    ///
+    /// # Errors
+    /// `Invalid`.
+    pub(crate) fn check_dispensable(&self, node: Uuid) -> Result<()> {
+        let mut voters = self.lead().borrow().voters.clone();
+        if !voters.remove(&node) {
+            return Ok(());
+        }
+        if voters.is_empty() {
+            let text = "it is the only master that votes: have two more join first";
+            return Err(FsError::Invalid(text.to_owned()));
+        }
+        self.lack_among(&voters)
+            .map_or(Ok(()), |lack| Err(FsError::Invalid(format!("without it {lack}"))))
+    }
+
+    fn lack_among(&self, voters: &BTreeSet<Uuid>) -> Option<String> {
+        let missing = voters - &self.chunks().holders().reachable();
+        if missing.is_empty() || 2 * missing.len() < voters.len() {
+            return None;
+        }
+        let mut known = self.names(&self.kept_names());
+        let name = |node: &Uuid| known.remove(node).unwrap_or_else(|| node.to_string());
+        let mut names: Vec<String> = missing.iter().map(name).collect();
+        names.sort();
+        Some(format!(
+            "there is no majority of the {} masters; missing: {}",
+            voters.len(),
+            names.join(", ")
+        ))
+    }
+
+    /// Writes down what the voters are called, where that is news. Blocks on the disk.
+    pub fn keep_names(&self) {
+        let kept = self.kept_names();
+        let names = self.names(&kept).into_iter().map(|(node, name)| format!("{node} {name}"));
+        let lines: Vec<String> = names.collect();
+        let Config { disk, directory, .. } = self.config();
+        if lines.len() > 1 && !kept.lines().eq(&lines) {
+            // Ids have to do otherwise.
+            let _ = disk.write_atomically(&directory.join(NAMES_FILE), [lines.join("\n")]);
+        }
+    }
+
+    fn kept_names(&self) -> String {
+        let Config { disk, directory, .. } = self.config();
+        String::from_utf8(disk.read(&directory.join(NAMES_FILE)).unwrap_or_default())
+            .unwrap_or_default()
+    }
+
+    /// Returns name and address of the voters, as the membership knows them or else as they were kept.
+    fn names(&self, kept: &str) -> BTreeMap<Uuid, String> {
+        let kept = kept.lines().filter_map(|line| line.split_once(' '));
+        let kept = kept.map(|(node, name)| (node.to_owned(), name.to_owned()));
+        let members = self.config().masters.iter().flat_map(|masters| masters.members.list());
+        let all = kept.chain(members.map(|it| (it.uuid, format!("{} at {}", it.name, it.address))));
+        let voters = self.lead().borrow().voters.clone();
+        all.filter_map(|(node, name)| Some((*voters.get(&node.parse().ok()?)?, name))).collect()
+    }
+}

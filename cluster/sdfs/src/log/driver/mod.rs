@@ -1,0 +1,421 @@
+//! The thread of a node of the log: it takes requests and what other nodes say, writes it down, and has done
+//! what is decided.
+
+mod snapshots;
+mod voters;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rainstorm_base::time::{ClockRef, Instant};
+use rainstorm_raft as raft;
+use rainstorm_raft::{Ballot, Content, Entry, Group, Index, Message, Raft, Work};
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::{mpsc, watch};
+use uuid::Uuid;
+
+use super::image::Known;
+use super::journal::Journal;
+use super::proposals::{Proposals, Proposed, answer, size_of_request};
+use super::replica::{Asked, Config, Lead, Peers, Progress, Reply};
+use super::stored::{StoredLog, supersedes};
+use super::wal::AppendError;
+use crate::chunks::references::{Pins, References};
+use crate::error::{FsError, Result};
+use crate::metadata::command::{Command, Request};
+use crate::metadata::table::Table;
+
+/// The most requests that share a write.
+const REQUESTS_TOGETHER: usize = 256;
+/// Content of records that one entry has, unless a single request has more.
+const COMMAND_BYTES: usize = 1 << 20;
+/// How long a node that does not lead any more waits for what it was asked before.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a leader's word may take before it is asked again.
+const READ_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Reads that wait for a leader's word.
+struct Reading {
+    since: Instant,
+    /// Who was asked, and when.
+    asked: (Option<Uuid>, Instant),
+    replies: Vec<Reply>,
+}
+
+/// Why the thread goes on.
+#[expect(clippy::large_enum_variant, reason = "it is returned, and never kept")]
+enum Next {
+    Asked(Asked),
+    /// It is time to do something.
+    Due,
+    /// Nobody can ask any more.
+    Closed,
+}
+
+/// What the thread has.
+pub(super) struct Keeper {
+    own: Uuid,
+    raft: Raft,
+    journal: Journal,
+    table: Arc<Table>,
+    peers: Arc<dyn Peers>,
+    clock: ClockRef,
+    timers: Runtime,
+    /// For what takes time and is not done here.
+    runtime: Handle,
+    /// Where others answer.
+    answers: mpsc::WeakSender<Asked>,
+    is_fetching: bool,
+    /// Whether the last entries did not fit onto the disk.
+    is_refusing: bool,
+    proposed: Proposals,
+    /// Reads of which it is not known yet up to where the table has to be, by their numbers.
+    reads: BTreeMap<u64, Reading>,
+    read: u64,
+    /// Reads of which it is.
+    known: Vec<(Index, Vec<Reply>)>,
+    /// The last entry that the table says.
+    applied: Index,
+    lead: watch::Sender<Lead>,
+    /// Why no more is written.
+    failed: Arc<OnceLock<FsError>>,
+}
+
+impl Keeper {
+    /// Goes on with what the disk knows. A node that decides alone knows by this all that it ever did.
+    pub(super) fn open(
+        config: Config,
+        references: Arc<References>,
+        runtime: Handle,
+        answers: mpsc::WeakSender<Asked>,
+    ) -> Result<Self> {
+        let Config { stored, node, clock, peers, lead } = config;
+        if stored.is_newly_forced() {
+            tracing::warn!("the masters were recovered or restored: this one decides alone");
+        }
+        let StoredLog { journal, known: Known { state, saved } } = stored;
+        let (seed, applied) = (rainstorm_base::ids::unique_id().as_u64_pair().0, saved.base.index);
+        let timers = Builder::new_current_thread().enable_time().build();
+        let mut keeper = Self {
+            own: node,
+            raft: Raft::new(raft::Config::default(), node, saved, clock.instant(), seed),
+            journal,
+            table: Arc::new(Table::new(state, references)),
+            peers,
+            clock,
+            timers: timers.map_err(FsError::io("start the log's timers"))?,
+            runtime,
+            answers,
+            is_fetching: false,
+            is_refusing: false,
+            proposed: Proposals::default(),
+            reads: BTreeMap::new(),
+            // The leader's answer to an earlier process must not match a read of this one.
+            read: seed >> 1,
+            known: Vec::new(),
+            applied,
+            lead,
+            failed: Arc::default(),
+        };
+        keeper.work();
+        match keeper.failed.get() {
+            Some(error) => Err(error.clone()),
+            None => Ok(keeper),
+        }
+    }
+
+    pub(super) fn table(&self) -> &Arc<Table> {
+        &self.table
+    }
+
+    /// Returns the cell that is set when the log stops taking writes.
+    pub(super) fn failure(&self) -> Arc<OnceLock<FsError>> {
+        Arc::clone(&self.failed)
+    }
+
+    pub(super) fn run(mut self, mut queue: mpsc::Receiver<Asked>) {
+        loop {
+            let first = match self.next(&mut queue) {
+                Next::Asked(asked) => Some(asked),
+                Next::Due => None,
+                Next::Closed => return,
+            };
+            let (mut changes, mut reads) = (Vec::new(), Vec::new());
+            let more = std::iter::from_fn(|| queue.try_recv().ok()).take(REQUESTS_TOGETHER);
+            let all: Vec<_> = first.into_iter().chain(more).collect();
+            for asked in all {
+                match asked {
+                    Asked::Change { request, pins, reply } => changes.push((request, pins, reply)),
+                    Asked::Read { reply } => reads.push(reply),
+                    // Before the queue closes, by which others know that the directory is quiet.
+                    Asked::Stop => return drop(self),
+                    other => self.take(other),
+                }
+            }
+            self.raft.handle_timeout(self.clock.instant());
+            self.propose(changes);
+            self.read(reads);
+            self.lose_patience();
+            self.work();
+            self.shorten();
+        }
+    }
+
+    /// Waits until something is asked or due.
+    fn next(&self, queue: &mut mpsc::Receiver<Asked>) -> Next {
+        let asked = |asked: Option<Asked>| asked.map_or(Next::Closed, Next::Asked);
+        let due = self.raft.next_timeout();
+        if due == Instant::MAX || self.failed.get().is_some() {
+            return asked(queue.blocking_recv());
+        }
+        self.timers.block_on(async {
+            tokio::select! {
+                found = queue.recv() => asked(found),
+                () = self.clock.sleep_until(due) => Next::Due,
+            }
+        })
+    }
+
+    /// Takes what other nodes say, and what people ask of the log itself.
+    fn take(&mut self, asked: Asked) {
+        match asked {
+            Asked::Change { .. } | Asked::Read { .. } | Asked::Stop => {}
+            Asked::Message(from, message) => self.hear(from, message),
+            Asked::Fetched(known) => {
+                self.is_fetching = false;
+                match known {
+                    Ok(known) => self.restore(*known),
+                    Err(error) => tracing::warn!(error = %error, "no snapshot of the records yet"),
+                }
+            }
+            Asked::Know(reply) => {
+                if let Some(known) = self.know() {
+                    // Who asked may have gone.
+                    let _ = reply.send(known);
+                }
+            }
+            Asked::Progress(reply) => {
+                let (last, reached) = (self.raft.last().index, self.raft.reached());
+                let term = self.raft.ballot().term;
+                // Who asked may have gone.
+                let _ = reply.send(Progress { term, last, reached });
+            }
+            Asked::Tend(present) => self.tend(&present),
+            Asked::Add { node, present, reply } => answer(vec![reply], &self.add(node, present)),
+            Asked::Remove { node, reply } => answer(vec![reply], &self.remove(node)),
+            Asked::HandOver => self.raft.hand_over(),
+            Asked::Fail(error) if self.failed.get().is_none() => self.give_up(&error),
+            Asked::Fail(_) => {}
+        }
+    }
+
+    fn hear(&mut self, from: Uuid, message: Message) {
+        if self.failed.get().is_some() {
+            return;
+        }
+        if supersedes(message.term, self.raft.ballot().term) {
+            let error = self.journal.mark_superseded();
+            return self.give_up(&error);
+        }
+        self.raft.handle_message(self.clock.instant(), from, message);
+    }
+
+    /// Makes entries of requests.
+    fn propose(&mut self, changes: Vec<(Request, Vec<Pins>, Reply)>) {
+        let mut changes = changes.into_iter().peekable();
+        let now_ms = self.clock.now_ms().max(self.table.now_ms());
+        while changes.peek().is_some() {
+            let mut command = Command { now_ms, requests: Vec::new() };
+            let (mut replies, mut all_pins, mut size) = (Vec::new(), Vec::new(), 0);
+            while let Some((request, pins, reply)) = changes.next_if(|_| size < COMMAND_BYTES) {
+                size += size_of_request(&request);
+                command.requests.push(request);
+                all_pins.extend(pins);
+                replies.push(reply);
+            }
+            let refused = match self.failed.get() {
+                Some(error) => error.clone(),
+                None => match self.raft.propose(vec![command.encode()]) {
+                    Some(at) => {
+                        let since = self.clock.instant();
+                        let proposed = Proposed { at, since, command, replies, _pins: all_pins };
+                        self.proposed.add(proposed);
+                        continue;
+                    }
+                    None => FsError::NotLeading,
+                },
+            };
+            answer(replies, &Err(refused));
+        }
+    }
+
+    /// Finds out up to where the table has to be for reads that begin now.
+    fn read(&mut self, replies: Vec<Reply>) {
+        if let Some(error) = self.failed.get() {
+            answer(replies, &Err(error.clone()));
+        } else if !replies.is_empty() {
+            self.ask_leader(self.clock.instant(), replies);
+        }
+    }
+
+    fn ask_leader(&mut self, since: Instant, replies: Vec<Reply>) {
+        let asked = (self.raft.leader(), self.clock.instant());
+        self.read += 1;
+        self.reads.insert(self.read, Reading { since, asked, replies });
+        self.raft.read(self.read);
+    }
+
+    /// Does all that there is to do.
+    fn work(&mut self) {
+        while self.failed.get().is_none() {
+            let work = self.raft.take_work();
+            if work.is_empty() {
+                break;
+            }
+            if work.contradicted {
+                let reason = "its log contradicts what the others have decided: one of them has lost its \
+                              disk and votes all the same";
+                self.give_up(&FsError::Failed { reason: reason.to_owned() });
+                break;
+            }
+            let Work { messages, ballot, entries, promises, mut decided, reads, fetch, .. } = work;
+            self.send(messages);
+            if self.raft.leads() {
+                // They are saved already, and their clients need not wait for the disk once more.
+                decided.drain(..).for_each(|entry| self.apply(entry));
+            }
+            match self.save(ballot, &entries) {
+                Ok(true) => self.send(promises),
+                Ok(false) => {}
+                Err(error) => {
+                    self.give_up(&error.into_error());
+                    break;
+                }
+            }
+            for entry in decided {
+                self.apply(entry);
+            }
+            for (read, index) in reads {
+                self.known.extend(self.reads.remove(&read).map(|read| (index, read.replies)));
+            }
+            self.answer_reads();
+            if let Some(leader) = fetch {
+                self.fetch(leader);
+            }
+        }
+        self.tell_lead();
+    }
+
+    /// Saves what there is to save, and tells whether it has. Entries for which the disk has no room come again.
+    fn save(&mut self, ballot: Option<Ballot>, entries: &[Entry]) -> Result<bool, AppendError> {
+        if ballot.is_none() && entries.is_empty() {
+            return Ok(true);
+        }
+        let error = match self.journal.save(ballot, entries) {
+            Ok(()) => {
+                self.raft.saved(self.clock.instant());
+                self.is_refusing = false;
+                return Ok(true);
+            }
+            Err(AppendError::Refused(error)) if ballot.is_none() => error,
+            Err(error) => return Err(error),
+        };
+        if self.raft.is_alone() {
+            // Nobody knows of them.
+            self.proposed.refuse_from(entries[0].at.index, &error);
+        } else if !std::mem::replace(&mut self.is_refusing, true) {
+            tracing::warn!(%error, "this master falls behind the others until it can write its log");
+        }
+        self.raft.withdraw(self.clock.instant());
+        Ok(false)
+    }
+
+    fn send(&self, messages: Vec<(Uuid, Message)>) {
+        for (to, message) in messages {
+            self.peers.send(to, message);
+        }
+    }
+
+    /// Does what an entry says.
+    fn apply(&mut self, entry: Entry) {
+        // Applying the entries after an unknown command would skip that command.
+        if self.failed.get().is_some() {
+            return;
+        }
+        let Entry { at, content } = entry;
+        let proposed = self.proposed.take(at);
+        if let Content::Command(bytes) = content {
+            let (command, replies) = match proposed {
+                Some(Proposed { command, replies, .. }) => (command, replies),
+                None => match Command::decode(bytes) {
+                    Ok(command) => (command, Vec::new()),
+                    Err(error) => return self.give_up(&error),
+                },
+            };
+            let outcomes = self.table.apply(at.index, command);
+            for (reply, outcome) in replies.into_iter().zip(outcomes) {
+                // A caller that went away does not need its answer.
+                let _ = reply.send(outcome);
+            }
+        }
+        self.applied = at.index;
+    }
+
+    fn answer_reads(&mut self) {
+        let applied = self.applied;
+        for (_, replies) in self.known.extract_if(.., |(index, _)| *index <= applied) {
+            answer(replies, &Ok(()));
+        }
+    }
+
+    /// Answers what has waited for too long for a leader.
+    fn lose_patience(&mut self) {
+        let now = self.clock.instant();
+        let is_old = |since: Instant| now.since(since) >= PATIENCE;
+        if !self.raft.leads() {
+            self.proposed.give_up(is_old);
+        }
+        let leader = self.raft.leader();
+        let is_lost = |read: &mut Reading| {
+            let (of, at) = read.asked;
+            (of != leader && leader.is_some()) || now.since(at) >= READ_TIMEOUT
+        };
+        let lost: Vec<_> = self.reads.extract_if(.., |_, read| is_lost(read)).collect();
+        for (_, Reading { since, replies, .. }) in lost {
+            if is_old(since) {
+                answer(replies, &Err(FsError::NotLeading));
+            } else {
+                self.ask_leader(since, replies);
+            }
+        }
+    }
+
+    /// Tells who leads where that has changed.
+    fn tell_lead(&self) {
+        let (leads, term) = (self.raft.leads(), self.raft.ballot().term);
+        let Group { voters, learners } = self.raft.group();
+        self.lead.send_if_modified(|lead| {
+            let own_term = (leads && self.failed.get().is_none()).then_some(term);
+            let leader = self.raft.leader();
+            let is_same = (lead.leader, lead.own_term) == (leader, own_term)
+                && (&lead.voters, &lead.learners) == (voters, learners);
+            if !is_same {
+                let (voters, learners) = (voters.clone(), learners.clone());
+                *lead = Lead { leader, own_term, voters, learners };
+            }
+            !is_same
+        });
+    }
+
+    /// Writes no more and says nothing more to others, as what the disk has is not known.
+    fn give_up(&mut self, error: &FsError) {
+        tracing::error!(error = %error, "file store takes no more writes");
+        let error = FsError::Failed { reason: error.with_cause() };
+        self.proposed.refuse_from(0, &error);
+        let asked = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
+        let known = self.known.drain(..).flat_map(|(_, replies)| replies);
+        answer(asked.chain(known).collect(), &Err(error.clone()));
+        self.failed.get_or_init(|| error);
+    }
+}

@@ -1,0 +1,186 @@
+//! All that a node knows of the log, and the frames that say it on its disk and on the wire.
+
+use std::collections::VecDeque;
+
+use prost::Message as _;
+use rainstorm_base::format::Format;
+use rainstorm_proto::files as proto;
+use rainstorm_raft::{Ballot, Entry, Group, Position, Saved, wire};
+use uuid::Uuid;
+
+use crate::chunks::wire::{epoch_from_wire, epoch_to_wire};
+use crate::error::{FsError, Result};
+use crate::metadata::deduplication::Answered;
+use crate::metadata::table::State;
+
+/// The bytes of records with which a frame of a snapshot is full.
+const FRAME_BYTES: usize = 256 << 10;
+const FORMAT: Format = Format::new("Raft frame", 1);
+
+/// What is known at a place of the log.
+#[derive(Debug, Clone)]
+pub struct Known {
+    /// What the records are at `saved.base`.
+    pub(crate) state: State,
+    pub(crate) saved: Saved,
+}
+
+impl Known {
+    /// Returns the frames of a snapshot: the records, and last all else.
+    pub(crate) fn into_frames(self) -> impl Iterator<Item = proto::Frame> {
+        let end = self.end();
+        let mut records = self.state.records.files();
+        let next = move || {
+            let (mut frame, mut bytes) = (proto::Frame::default(), 0);
+            while bytes < FRAME_BYTES
+                && let Some((path, record)) = records.next()
+            {
+                let record = Some(record.as_ref().into());
+                let mutation = proto::Mutation { path: path.to_string(), record };
+                bytes += mutation.encoded_len();
+                frame.mutations.push(mutation);
+            }
+            (bytes > 0).then_some(frame)
+        };
+        std::iter::from_fn(next).chain([end])
+    }
+
+    /// Returns all but the records.
+    fn end(&self) -> proto::Frame {
+        let Self { state, saved } = self;
+        let request = |Answered { id, index, at_ms, outcome }| proto::Request {
+            id: wire::bytes(id),
+            index,
+            at_ms,
+            outcome: outcome.into(),
+        };
+        let base = proto::Base {
+            at: Some(saved.base.into()),
+            group: Some((&saved.group).into()),
+            applied: state.index,
+            forgotten: state.recent.forgotten,
+            now_ms: state.now_ms,
+            passed_ms: state.passed_ms,
+            requests: state.recent.iter().map(request).collect(),
+            epoch: Some(epoch_to_wire(&state.epoch)),
+        };
+        proto::Frame {
+            ballot: Some(saved.ballot.into()),
+            entries: saved.entries.iter().map(Into::into).collect(),
+            base: Some(base),
+            total: Some(state.records.len() as u64),
+            ..proto::Frame::default()
+        }
+    }
+}
+
+/// Puts together what frames say: those of a snapshot, then those of the log behind it.
+pub(crate) struct Replay {
+    /// Whose backup it is, if it is one.
+    pub(super) cluster_id: Option<Uuid>,
+    known: Known,
+    entries: VecDeque<Entry>,
+    /// How many records the snapshot has, as its last frame says.
+    total: Option<u64>,
+    /// Whether any frame is of the replicated log. The version before had no entries, but changes of records.
+    is_replicated: bool,
+}
+
+impl Replay {
+    /// Begins with nothing, and a group that holds unless a frame names another.
+    pub(crate) fn new(group: Group) -> Self {
+        let (ballot, base) = (Ballot::default(), Position::default());
+        let saved = Saved { ballot, base, group, entries: Vec::new() };
+        let known = Known { state: State::default(), saved };
+        Self {
+            cluster_id: None,
+            known,
+            entries: VecDeque::new(),
+            total: None,
+            is_replicated: false,
+        }
+    }
+
+    /// Takes the next frame.
+    ///
+    /// # Errors
+    /// `Corrupt`, or `Invalid` if a newer release wrote it.
+    pub(crate) fn take(&mut self, frame: proto::Frame, file: &str) -> Result<()> {
+        let damaged = |reason: &str| FsError::corrupt(file, reason);
+        let proto::Frame { mutations, total, ballot, entries, base, cluster_id, version } = frame;
+        let supported = FORMAT.check(version).and_then(|()| wire::check_entries(&entries));
+        supported.map_err(|newer| FsError::unsupported(file, newer))?;
+        self.cluster_id = self.cluster_id.or(Uuid::from_slice(&cluster_id).ok());
+        let Known { state, saved } = &mut self.known;
+        self.total = total;
+        self.is_replicated |= base.is_some() || ballot.is_some() || !entries.is_empty();
+        for proto::Mutation { path, record } in mutations {
+            match record {
+                Some(record) => {
+                    state.records.insert(path.into(), std::sync::Arc::new(record.try_into()?));
+                }
+                None => {
+                    state.records.remove(path.as_str());
+                }
+            }
+        }
+        if let Some(base) = base {
+            let group = base.group.as_ref().and_then(wire::group);
+            saved.group = group.ok_or_else(|| damaged("it does not tell who decides"))?;
+            saved.base = base.at.unwrap_or_default().into();
+            (state.now_ms, state.passed_ms) = (base.now_ms, base.passed_ms);
+            if let Some(epoch) = base.epoch {
+                let unknown =
+                    || FsError::unsupported(file, "its ring layout is of a newer release");
+                state.epoch = epoch_from_wire(epoch).ok_or_else(unknown)?.into();
+            }
+            (state.index, state.recent.forgotten) = (base.applied, base.forgotten);
+            for request in base.requests {
+                let id =
+                    Uuid::from_slice(&request.id).map_err(|_| damaged("a request has no id"))?;
+                // Versions before wrote the time of day.
+                let at_ms = request.at_ms.min(state.passed_ms);
+                let (index, outcome) = (request.index, request.outcome());
+                state.recent.note(Answered { id, index, at_ms, outcome });
+            }
+        }
+        saved.ballot = ballot.map_or(saved.ballot, Into::into);
+        for entry in entries {
+            let entry = wire::entry(entry).ok_or_else(|| damaged("an entry is none"))?;
+            let next = saved.base.index + 1;
+            let place = entry.at.index.checked_sub(next).map(|place| place as usize);
+            if place.is_none_or(|place| place > self.entries.len()) {
+                return Err(damaged("entries are missing"));
+            }
+            self.entries.truncate(place.unwrap_or_default());
+            self.entries.push_back(entry);
+        }
+        Ok(())
+    }
+
+    /// Checks that the frames so far are a whole snapshot.
+    ///
+    /// # Errors
+    /// `Corrupt`.
+    pub(crate) fn check_complete(&self, file: &str) -> Result<()> {
+        if self.total != Some(self.known.state.records.len() as u64) {
+            return Err(FsError::corrupt(file, "it has no end"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_replicated(&self) -> bool {
+        self.is_replicated
+    }
+
+    pub(crate) fn finish(self) -> Known {
+        let Self { mut known, entries, is_replicated, .. } = self;
+        if !is_replicated && !known.state.records.is_empty() {
+            // As if one entry had said all of it.
+            known.saved.base = Position { term: 1, index: 1 };
+            known.saved.ballot.term = 1;
+        }
+        known.saved.entries = entries.into();
+        known
+    }
+}

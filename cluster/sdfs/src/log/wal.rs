@@ -1,0 +1,223 @@
+//! The write-ahead log of records.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rainstorm_base::disk::{DiskFile, DiskRef};
+
+use super::frame::{FileKind, HEADER_BYTES, Header, encode_frame, scan};
+use crate::error::{FsError, Result};
+
+/// Frames are gathered to no more than this, so the log is rotated long before offsets overflow.
+const BUFFER_KEPT_BYTES: usize = 1 << 20;
+
+/// So much of a log stays in the kernel's cache at most. It is read at the next start only.
+const CACHED_BYTES: u64 = 512 << 10;
+
+/// A file beside the log that takes room on the disk, so that a full one can be freed: removing
+/// files has to be logged as well.
+const RESERVE_FILE: &str = "reserve";
+const RESERVE_BYTES: usize = 64 << 10;
+
+/// The log file that is written to.
+#[derive(Debug)]
+pub(crate) struct Log {
+    disk: DiskRef,
+    file: Box<dyn DiskFile>,
+    path: PathBuf,
+    salt: u64,
+    next_sequence: u64,
+    length: u64,
+    buffer: Vec<u8>,
+}
+
+/// Why an append failed, or beginning a log.
+#[derive(Debug)]
+pub(crate) enum AppendError {
+    /// Nothing was appended; the log is as before.
+    Refused(FsError),
+    /// What the log holds is unknown until it is read again.
+    Unknown(FsError),
+}
+
+impl AppendError {
+    /// Returns what went wrong.
+    pub(crate) fn into_error(self) -> FsError {
+        let (Self::Refused(error) | Self::Unknown(error)) = self;
+        error
+    }
+}
+
+impl Log {
+    /// Makes an empty log whose first frame will have number `sequence`.
+    ///
+    /// # Errors
+    /// `Refused` where there is no such log, and the one before may go on; `Unknown` where it may
+    /// be there: what went into the one before would be taken for covered and removed.
+    pub(crate) fn create(
+        disk: &DiskRef,
+        directory: &Path,
+        sequence: u64,
+    ) -> Result<Self, AppendError> {
+        let name = format!("log-{sequence:016x}");
+        let salt = rainstorm_base::ids::unique_id().as_u64_pair().0;
+        let header = Header { kind: FileKind::Log, salt, sequence };
+        let path = directory.join(&name);
+        let failed = || FsError::io(format!("create {}", path.display()));
+        let new = path.with_added_extension("new");
+        disk.write_synced(&new, [header.encode()])
+            .map_err(failed())
+            .map_err(AppendError::Refused)?;
+        disk.rename(&new, &path)
+            .and_then(|()| disk.sync_directory(directory))
+            .and_then(|()| Self::at(disk, path.clone(), salt, sequence, HEADER_BYTES as u64))
+            .map_err(failed())
+            .map_err(AppendError::Unknown)
+    }
+
+    /// Opens a log, cuts a torn tail off, and returns the frames from `first_needed` on. They are synced
+    /// first: a process that was killed may have left one that is not.
+    ///
+    /// # Errors
+    /// `Corrupt`, `Version`, `Io`.
+    pub(crate) fn open(
+        disk: &DiskRef,
+        path: &Path,
+        first_needed: u64,
+    ) -> Result<(Self, Vec<Bytes>)> {
+        let name = path.display().to_string();
+        let bytes = disk.read(path).map_err(FsError::io(format!("read {name}")))?;
+        let header = Header::decode(FileKind::Log, &bytes, &name)?;
+        let frames = scan(&bytes, header.salt, header.sequence, &name)?;
+        if let cut @ 1.. = bytes.len() - frames.end {
+            tracing::warn!(
+                log = name,
+                bytes = cut,
+                "the log's last write is torn or damaged, and is cut off"
+            );
+        }
+        let next = header.sequence + frames.payloads.len() as u64;
+        let log = Self::at(disk, path.to_owned(), header.salt, next, frames.end as u64)
+            .and_then(|mut log| log.cut_tail().map(|()| log))
+            .map_err(FsError::io(format!("open {name}")))?;
+        let bytes = Bytes::from(bytes);
+        let skipped = first_needed.saturating_sub(header.sequence) as usize;
+        let payloads =
+            frames.payloads.into_iter().skip(skipped).map(|range| bytes.slice(range)).collect();
+        Ok((log, payloads))
+    }
+
+    /// Appends a frame and syncs it.
+    pub(crate) fn append(&mut self, payload: &[u8]) -> Result<(), AppendError> {
+        self.buffer.clear();
+        self.buffer.shrink_to(BUFFER_KEPT_BYTES);
+        encode_frame(self.salt, self.next_sequence, payload, &mut self.buffer);
+        self.write_buffer()?;
+        self.file.sync().map_err(|error| {
+            AppendError::Unknown(FsError::io(format!("sync {}", self.path.display()))(error))
+        })?;
+        let before = self.length;
+        self.length += self.buffer.len() as u64;
+        if before / CACHED_BYTES < self.length / CACHED_BYTES {
+            self.file.uncache(self.length - self.length % CACHED_BYTES);
+        }
+        self.next_sequence += 1;
+        Ok(())
+    }
+
+    /// Writes the buffer whole, on a full disk into the room that is held in reserve for it.
+    fn write_buffer(&mut self) -> Result<(), AppendError> {
+        let mut written = self.write();
+        let is_full = matches!(&written, Err(AppendError::Refused(FsError::Io { source, .. }))
+            if source.kind() == io::ErrorKind::StorageFull);
+        if is_full && self.disk.remove(&self.reserve()).is_ok() {
+            tracing::warn!(log = %self.path.display(), "disk is full: the log goes into its reserve");
+            written = self.write();
+        }
+        written
+    }
+
+    /// Writes all of the buffer or nothing.
+    fn write(&mut self) -> Result<(), AppendError> {
+        self.file.write_all(&self.buffer).map_err(|error| {
+            let error = FsError::io(format!("append to {}", self.path.display()))(error);
+            match self.cut_tail() {
+                Ok(()) => AppendError::Refused(error),
+                Err(_) => AppendError::Unknown(error),
+            }
+        })
+    }
+
+    fn reserve(&self) -> PathBuf {
+        self.path.with_file_name(RESERVE_FILE)
+    }
+
+    /// Takes the reserve's room. Where there is none it is tried again the next time.
+    fn keep_reserve(&self) {
+        let path = self.reserve();
+        let kept = self.disk.length(&path).is_ok_and(|length| length == RESERVE_BYTES as u64);
+        let fill = |mut file: Box<dyn DiskFile>| file.write_all(&vec![0; RESERVE_BYTES]);
+        if !kept && self.disk.create(&path).and_then(fill).is_err() {
+            let _ = self.disk.remove(&path);
+        }
+    }
+
+    /// Returns the number that the next frame will have.
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.next_sequence
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.length == HEADER_BYTES as u64
+    }
+
+    /// Returns the log's size in bytes.
+    pub(crate) fn length(&self) -> u64 {
+        self.length
+    }
+
+    fn at(
+        disk: &DiskRef,
+        path: PathBuf,
+        salt: u64,
+        next_sequence: u64,
+        length: u64,
+    ) -> io::Result<Self> {
+        let (file, disk) = (disk.open(&path)?, Arc::clone(disk));
+        let log = Self { disk, file, path, salt, next_sequence, length, buffer: Vec::new() };
+        log.keep_reserve();
+        Ok(log)
+    }
+
+    fn cut_tail(&mut self) -> io::Result<()> {
+        if self.disk.length(&self.path)? != self.length {
+            self.file.truncate(self.length)?;
+        }
+        self.file.sync()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rainstorm_base::disk::Space;
+
+    use super::*;
+    use crate::testing::SimulatedDisk;
+
+    #[test]
+    fn a_full_disk_leaves_room_for_the_log() {
+        let simulated = SimulatedDisk::default();
+        let disk = simulated.shared();
+        let mut log = Log::create(&disk, Path::new("/"), 1).unwrap();
+        log.append(b"before").unwrap();
+        simulated.set_space(Space { available_bytes: 1, total_bytes: 1 << 20 });
+        log.append(b"remove").unwrap();
+        assert!(!disk.exists(&log.reserve()));
+        simulated.set_space(Space { available_bytes: 1 << 19, total_bytes: 1 << 20 });
+        let (log, payloads) = Log::open(&disk, &log.path, 1).unwrap();
+        assert_eq!(payloads, [&b"before"[..], b"remove"]);
+        assert!(disk.exists(&log.reserve()));
+    }
+}

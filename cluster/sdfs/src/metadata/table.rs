@@ -1,0 +1,225 @@
+//! The state machine of the log: all records of a node, in memory.
+
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
+use rainstorm_raft::Index;
+use tokio::sync::watch;
+
+use super::apply::Writer;
+use super::command::{Command, Condition, RequestId};
+use super::deduplication::Recent;
+use super::history::History;
+use super::map::Records;
+use super::record::Record;
+use crate::chunks::references::{Pins, References};
+use crate::error::{FsError, Result};
+use crate::ring::layout::Epoch;
+
+/// How much time may pass between two commands, as far as it matters. More is taken for a leader's clock that was
+/// set.
+const STEP_MAX_MS: i64 = 60_000;
+
+/// All that the log says so far. What a clone costs does not grow with the records.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct State {
+    /// That of the last command.
+    pub(crate) index: Index,
+    pub(crate) records: Records,
+    /// The newest time of a command.
+    pub(crate) now_ms: i64,
+    /// The time that has passed from command to command, which no clock that is set makes longer.
+    pub(crate) passed_ms: i64,
+    pub(crate) recent: Recent,
+    /// Who has chunks.
+    pub(crate) epoch: Arc<Epoch>,
+}
+
+/// The records, with the references that they hold to chunks.
+#[derive(Debug)]
+pub(crate) struct Table {
+    state: RwLock<State>,
+    history: watch::Sender<History>,
+    references: Arc<References>,
+}
+
+impl Table {
+    pub(crate) fn new(state: State, references: Arc<References>) -> Self {
+        state.records.files().for_each(|(_, record)| references.add(&record.chunks));
+        let history = watch::Sender::new(History::after(state.index));
+        Self { state: RwLock::new(state), history, references }
+    }
+
+    /// Returns a path's record, and pins that keep its chunks whatever becomes of it.
+    ///
+    /// # Errors
+    /// `NotFound`.
+    pub(crate) fn get(&self, path: &str) -> Result<(Arc<Record>, Pins)> {
+        let state = self.state();
+        let record =
+            state.records.get(path).ok_or_else(|| FsError::NotFound { path: path.to_owned() })?;
+        Ok((Arc::clone(record), self.references.pin(record.chunks.ids())))
+    }
+
+    /// Refuses a new write that would be refused if it came next in the log.
+    ///
+    /// # Errors
+    /// `AlreadyExists`, `Precondition`, `Expired`.
+    pub(crate) fn check(&self, id: RequestId, path: &str, condition: &Condition) -> Result<()> {
+        let state = self.state();
+        match state.recent.outcome(id)? {
+            Some(_) => Ok(()),
+            None => condition.check(path, state.records.get(path).map(Arc::as_ref)),
+        }
+    }
+
+    /// Tells whether a request has come before, so that nothing of it would be done.
+    ///
+    /// # Errors
+    /// `Expired`.
+    pub(crate) fn has_answered(&self, id: RequestId) -> Result<bool> {
+        Ok(self.state().recent.outcome(id)?.is_some())
+    }
+
+    /// Does what the command at an index says, and tells for each of its requests what came of it.
+    pub(crate) fn apply(&self, index: Index, command: Command) -> Vec<Result<()>> {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let Command { now_ms, requests } = command;
+        state.index = index;
+        state.passed_ms += now_ms.saturating_sub(state.now_ms).clamp(0, STEP_MAX_MS);
+        state.now_ms = state.now_ms.max(now_ms);
+        let mut results = Vec::new();
+        self.history.send_modify(|history| {
+            let mut writer = Writer { state: &mut state, history, references: &self.references };
+            results.extend(requests.into_iter().map(|request| writer.apply(request)));
+        });
+        results
+    }
+
+    /// Takes what another node knows in the place of all that is known here.
+    pub(crate) fn replace(&self, state: State) {
+        // First what comes: chunks that stay are never without a reference.
+        state.records.files().for_each(|(_, record)| self.references.add(&record.chunks));
+        self.history.send_replace(History::after(state.index));
+        let before = std::mem::replace(
+            &mut *self.state.write().unwrap_or_else(PoisonError::into_inner),
+            state,
+        );
+        before.records.files().for_each(|(_, record)| self.references.remove(&record.chunks));
+    }
+
+    /// Returns a copy of all that the log says so far.
+    pub(crate) fn copy(&self) -> State {
+        self.state().clone()
+    }
+
+    /// Returns the records as they are now, and the index at which they are so.
+    pub(crate) fn records(&self) -> (Records, Index) {
+        let state = self.state();
+        (state.records.clone(), state.index)
+    }
+
+    /// Returns the last changes, now and after each command.
+    pub(crate) fn history(&self) -> watch::Receiver<History> {
+        self.history.subscribe()
+    }
+
+    /// Returns how much content the records themselves hold.
+    pub(crate) fn inline_bytes(&self) -> u64 {
+        self.state().records.inline_bytes()
+    }
+
+    /// Returns about how long a snapshot would be, rather more than less.
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        const RECORD_BYTES: u64 = 300;
+        const REQUEST_BYTES: u64 = 40;
+        let State { records, recent, .. } = &*self.state();
+        records.inline_bytes()
+            + RECORD_BYTES * records.len() as u64
+            + REQUEST_BYTES * recent.iter().len() as u64
+    }
+
+    /// Returns who has chunks.
+    pub(crate) fn epoch(&self) -> Arc<Epoch> {
+        Arc::clone(&self.state().epoch)
+    }
+
+    /// Returns the newest time of a command.
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.state().now_ms
+    }
+
+    fn state(&self) -> RwLockReadGuard<'_, State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chunks::list::ChunkList;
+    use crate::metadata::command::{Operation, Request};
+
+    fn table() -> Table {
+        Table::new(State::default(), Arc::default())
+    }
+
+    fn apply(table: &Table, now_ms: i64, request: &Request) -> Result<()> {
+        table
+            .apply(table.records().1 + 1, Command { now_ms, requests: vec![request.clone()] })
+            .remove(0)
+    }
+
+    fn put(content: &'static str, condition: Condition) -> Request {
+        Request::new(Operation::Put {
+            path: "a".into(),
+            record: Record::inline(content),
+            condition,
+        })
+    }
+
+    fn delete() -> Request {
+        Request::new(Operation::Delete { path: "a".into() })
+    }
+
+    #[test]
+    fn a_leader_whose_clock_is_set_makes_nobody_forget_a_request_and_no_time_go_back() {
+        const HOURS: i64 = 6 * 60 * 60 * 1000;
+        let (table, delete) = (table(), delete());
+        apply(&table, HOURS, &delete).unwrap();
+        apply(&table, 2 * HOURS, &put("1", Condition::Always)).unwrap();
+        apply(&table, 0, &put("2", Condition::Always)).unwrap();
+        apply(&table, 2 * HOURS, &delete).unwrap();
+        assert_eq!(table.get("a").unwrap().0.last_modified_ms, 2 * HOURS);
+    }
+
+    #[test]
+    fn a_request_that_was_refused_stays_refused() {
+        let (table, create) = (table(), put("second", Condition::Absent));
+        apply(&table, 0, &put("first", Condition::Absent)).unwrap();
+        for _ in 0..2 {
+            assert!(matches!(apply(&table, 0, &create), Err(FsError::AlreadyExists { .. })));
+            apply(&table, 0, &delete()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_spill_leaves_what_was_appended_meanwhile_and_a_file_that_was_replaced() {
+        let append = Request::new(Operation::Append { path: "a".into(), data: "storm".into() });
+        for (between, tail) in
+            [(append, "storm"), (put("snowstorm", Condition::Always), "snowstorm")]
+        {
+            let table = table();
+            apply(&table, 0, &put("rain", Condition::Always)).unwrap();
+            let fingerprint = table.get("a").unwrap().0.fingerprint(4).unwrap();
+            apply(&table, 0, &between).unwrap();
+            let spill = Operation::Spill {
+                path: "a".into(),
+                length: 4,
+                fingerprint,
+                chunks: ChunkList::default(),
+            };
+            apply(&table, 0, &Request::new(spill)).unwrap();
+            assert_eq!(table.get("a").unwrap().0.tail, tail);
+        }
+    }
+}

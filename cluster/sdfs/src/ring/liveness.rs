@@ -1,0 +1,110 @@
+//! How the leader of the log finds out which epoch is due.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rainstorm_base::time::Instant;
+use uuid::Uuid;
+
+use super::layout::{Disk, Epoch, State};
+
+/// Time between two looks beyond which the leader stood still, which says nothing of others.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Since when nodes are silent, as a leader sees it. A new one begins anew, so that a change of leaders
+/// gives nodes more time and never less.
+#[derive(Debug, Default)]
+pub struct Watch {
+    /// With the state that a node had then: silence before it was marked as down does not count after that.
+    silent: BTreeMap<Uuid, (State, Instant)>,
+    looked: Option<Instant>,
+}
+
+impl Watch {
+    /// Looks at who is there, about once a second, and returns the epoch that is due, if any. Those that have `left` said so. The silence of
+    /// `excused` nodes does not count: those in maintenance.
+    pub(crate) fn next(
+        &mut self,
+        now: Instant,
+        epoch: &Epoch,
+        present: &BTreeMap<Uuid, Disk>,
+        left: &BTreeSet<Uuid>,
+        excused: impl Fn(Uuid) -> bool,
+    ) -> Option<Epoch> {
+        let pause = now.since(self.looked.replace(now).unwrap_or(now));
+        if pause > PAUSE {
+            self.silent.values_mut().for_each(|(_, since)| *since = *since + pause);
+        }
+        let is_silent = |node: &Uuid| !present.contains_key(node) && !excused(*node);
+        let state = |node: &Uuid| epoch.nodes.get(node).map(|it| it.state);
+        self.silent.retain(|node, (before, _)| is_silent(node) && state(node) == Some(*before));
+        for (node, it) in epoch.nodes.iter().filter(|(node, _)| is_silent(node)) {
+            self.silent.entry(*node).or_insert((it.state, now));
+        }
+        epoch.next(present, left, |node| {
+            self.silent.get(&node).map_or(Duration::ZERO, |(_, since)| now.since(*since))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Cluster {
+        watch: Watch,
+        epoch: Epoch,
+        present: BTreeMap<Uuid, Disk>,
+        now: Instant,
+    }
+
+    impl Cluster {
+        fn new(nodes: u128) -> Self {
+            let disk = Disk { zone: "".into(), weight: 1 };
+            let present = (1..=nodes).map(|node| (Uuid::from_u128(node), disk.clone())).collect();
+            let now = Instant::from_millis(0);
+            let (watch, epoch) = (Watch::default(), Epoch::none(3));
+            let mut cluster = Self { watch, epoch, present, now };
+            cluster.run(1, |_| false);
+            cluster
+        }
+
+        /// Looks each second, and returns after how many there was a new epoch.
+        fn run(&mut self, seconds: u64, excused: impl Fn(Uuid) -> bool) -> Vec<u64> {
+            let mut changed = Vec::new();
+            for second in 1..=seconds {
+                self.now = self.now + Duration::from_secs(1);
+                let next = self.watch.next(
+                    self.now,
+                    &self.epoch,
+                    &self.present,
+                    &BTreeSet::new(),
+                    &excused,
+                );
+                if let Some(next) = next {
+                    self.epoch = next;
+                    changed.push(second);
+                }
+            }
+            changed
+        }
+    }
+
+    #[test]
+    fn a_lost_node_is_down_after_half_a_minute_and_forgotten_after_ten_more() {
+        let mut cluster = Cluster::new(4);
+        cluster.present.pop_first();
+        assert_eq!(cluster.run(1000, |_| false), [31, 632]);
+        assert_eq!(cluster.epoch.nodes.len(), 3);
+    }
+
+    #[test]
+    fn neither_maintenance_nor_a_pause_of_the_leader_costs_a_node_its_place() {
+        let mut cluster = Cluster::new(4);
+        cluster.present.pop_first();
+        assert!(cluster.run(1000, |node| node == Uuid::from_u128(1)).is_empty());
+        cluster.run(10, |_| false);
+        cluster.now = cluster.now + Duration::from_mins(1);
+        assert_eq!(cluster.run(100, |_| false), [22]);
+    }
+}
