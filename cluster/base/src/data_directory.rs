@@ -105,8 +105,8 @@ struct Header {
 struct IdentityFile {
     #[serde(flatten)]
     header: Header,
-    cluster_id: Option<UuidText>,
-    node_id: UuidText,
+    cluster_id: Option<UuidString>,
+    node_id: UuidString,
     boot: u64,
 }
 
@@ -114,9 +114,9 @@ struct IdentityFile {
 #[derive(Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[derive(Clone)]
-struct UuidText(Uuid);
+struct UuidString(Uuid);
 
-impl TryFrom<String> for UuidText {
+impl TryFrom<String> for UuidString {
     type Error = uuid::Error;
 
     fn try_from(text: String) -> Result<Self, uuid::Error> {
@@ -124,14 +124,14 @@ impl TryFrom<String> for UuidText {
     }
 }
 
-impl From<UuidText> for String {
-    fn from(id: UuidText) -> Self {
+impl From<UuidString> for String {
+    fn from(id: UuidString) -> Self {
         id.0.to_string()
     }
 }
 
 /// Writes the reserve anew beside itself, and gives its room away where there is none for that.
-fn keep_or_free_reserve(directory: &Path) {
+fn renew_reserve(directory: &Path) {
     let reserve = directory.join(RESERVE_FILE);
     let new = reserve.with_extension("new");
     let has_room = fs::write(&new, vec![0; RESERVE_BYTES]).is_ok();
@@ -161,7 +161,7 @@ impl DataDirectory {
                 .map_err(failed("create data directory", path))?;
         }
         let mut lock = Self::lock(path)?;
-        keep_or_free_reserve(path);
+        renew_reserve(path);
         write_owner(&mut lock, None).map_err(failed("write lock file in", path))?;
         let mut identity = match read_identity(&path.join(IDENTITY_FILE))? {
             Some(identity) => identity,
@@ -366,16 +366,16 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
         return Err(damaged(format!("it needs the feature '{feature}'; use a newer release")));
     }
     let file: IdentityFile = serde_json::from_slice(&bytes).map_err(malformed)?;
-    let cluster_id = file.cluster_id.map(|UuidText(id)| id);
-    let UuidText(node_id) = file.node_id;
+    let cluster_id = file.cluster_id.map(|UuidString(id)| id);
+    let UuidString(node_id) = file.node_id;
     Ok(Some(Identity { cluster_id, node_id, boot: file.boot }))
 }
 
 fn write_identity(directory: &Path, identity: &Identity) -> io::Result<()> {
     let file = IdentityFile {
         header: Header { magic: MAGIC.to_owned(), version: VERSION, features: Vec::new() },
-        cluster_id: identity.cluster_id.map(UuidText),
-        node_id: UuidText(identity.node_id),
+        cluster_id: identity.cluster_id.map(UuidString),
+        node_id: UuidString(identity.node_id),
         boot: identity.boot,
     };
     let text = serde_json::to_vec_pretty(&file)?;

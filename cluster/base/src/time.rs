@@ -91,7 +91,7 @@ pub struct SystemClock;
 
 impl SystemClock {
     /// How long nobody looks whether the wall clock has been set.
-    const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+    const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
     /// Returns the wall clock's time in microseconds since 1970, for logs.
     #[must_use]
@@ -109,13 +109,13 @@ impl Clock for SystemClock {
     }
 
     fn instant(&self) -> Instant {
-        static BEGINNING: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
-        Instant::from_millis(0) + BEGINNING.elapsed()
+        static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
+        Instant::from_millis(0) + ORIGIN.elapsed()
     }
 
     fn instant_at(&self, time: TimestampMs) -> Instant {
         let wait_ms = u64::try_from(time.saturating_sub(self.now_ms())).unwrap_or(0);
-        self.instant() + Duration::from_millis(wait_ms).min(Self::LOOK_INTERVAL)
+        self.instant() + Duration::from_millis(wait_ms).min(Self::RECHECK_INTERVAL)
     }
 
     #[expect(clippy::disallowed_methods, reason = "the one home of sleeping")]
@@ -175,7 +175,7 @@ impl Clock for SimulatedClock {
 #[derive(Debug)]
 pub struct QuietClock {
     clock: SimulatedClock,
-    looks: AtomicU64,
+    reads: AtomicU64,
     deadlines: Mutex<BTreeSet<TimestampMs>>,
 }
 
@@ -183,13 +183,13 @@ impl QuietClock {
     /// Rounds of all tasks without a look at the clock, after which none has anything to do.
     const QUIET_ROUNDS: u32 = 100;
     /// Rounds after which a job hangs that waits for nothing.
-    const HANGS: u32 = 10_000;
+    const DEADLOCK_ROUNDS: u32 = 10_000;
 
     /// Makes a clock that shows `now`.
     #[must_use]
     pub fn new(now: TimestampMs) -> Self {
         let clock = SimulatedClock::new(now);
-        Self { clock, looks: AtomicU64::new(0), deadlines: Mutex::default() }
+        Self { clock, reads: AtomicU64::new(0), deadlines: Mutex::default() }
     }
 
     /// Returns the time that it shows, without a look that keeps it standing.
@@ -200,12 +200,12 @@ impl QuietClock {
 
     /// Moves the clock until it shows `until`, or everybody hangs.
     pub async fn go_until(&self, until: TimestampMs) {
-        let (mut quiet, mut looks) = (0, 0);
-        while self.shown_ms() < until && quiet < Self::HANGS {
+        let (mut quiet, mut reads) = (0, 0);
+        while self.shown_ms() < until && quiet < Self::DEADLOCK_ROUNDS {
             tokio::task::yield_now().await;
-            let seen = self.looks.load(Ordering::Relaxed);
-            quiet = if seen == looks { quiet + 1 } else { 0 };
-            looks = seen;
+            let seen = self.reads.load(Ordering::Relaxed);
+            quiet = if seen == reads { quiet + 1 } else { 0 };
+            reads = seen;
             if quiet >= Self::QUIET_ROUNDS
                 && let Some(deadline) = self.next_deadline()
             {
@@ -223,7 +223,7 @@ impl QuietClock {
 #[async_trait]
 impl Clock for QuietClock {
     fn now_ms(&self) -> TimestampMs {
-        self.looks.fetch_add(1, Ordering::Relaxed);
+        self.reads.fetch_add(1, Ordering::Relaxed);
         self.clock.now_ms()
     }
 

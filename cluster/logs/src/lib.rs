@@ -6,7 +6,7 @@
 //! - [`writer`]: puts them into the node's log on its disk, the [`journal`]
 //! - [`record`], [`block`], [`segment`]: one line, some thousand of them, and a file of these
 //! - [`archive`]: the logs of all nodes in the cluster's files
-//! - [`query`], [`pattern`]: what is looked for; [`grams`], [`sieve`]: what leaves out blocks and lines without it
+//! - [`query`], [`pattern`]: what is looked for; [`ngrams`], [`prefilter`]: what leaves out blocks and lines without it
 //! - [`search`]: finds it, in order
 
 pub mod distributed;
@@ -27,8 +27,12 @@ pub use ingest::writer::Writer;
 pub use record::{Level, Record, Text};
 pub use search::Found;
 pub use search::query::OPERATOR_SEPARATOR;
-pub use storage::archive::Keeper;
-pub use storage::journal::{AtRest, Config, Journal};
+pub use storage::archive::Archiver;
+pub use storage::journal::{Config, Journal, OfflineLog};
 
 /// The directory of a node's log in that of its data.
 pub const DIRECTORY: &str = "logs";
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use {Archiver as Keeper, OfflineLog as AtRest};

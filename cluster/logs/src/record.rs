@@ -123,10 +123,10 @@ pub(crate) fn fields<'a>(
 /// Adds a part to a line, and says how much of it there was no room for.
 fn write(line: &mut String, text: fmt::Arguments<'_>) {
     let start = line.len();
-    let mut room = Room { line, bytes: PART_BYTES_MAX + NOTE_BYTES, missing: 0 };
+    let mut room = BoundedWriter { line, bytes: PART_BYTES_MAX + NOTE_BYTES, missing: 0 };
     // What can be said of a value that fails to be written has been written.
     let _ = room.write_fmt(text);
-    let Room { line, missing, .. } = room;
+    let BoundedWriter { line, missing, .. } = room;
     if missing > 0 {
         cut(line, start, missing);
     }
@@ -141,13 +141,13 @@ pub(crate) fn cut(line: &mut String, start: usize, missing: usize) {
     let _ = write!(line, "… ({missing} bytes more)");
 }
 
-struct Room<'a> {
+struct BoundedWriter<'a> {
     line: &'a mut String,
     bytes: usize,
     missing: usize,
 }
 
-impl fmt::Write for Room<'_> {
+impl fmt::Write for BoundedWriter<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let kept = text.floor_char_boundary(self.bytes);
         if kept < text.len() {

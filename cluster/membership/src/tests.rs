@@ -45,7 +45,7 @@ impl Node {
             version: version.into(),
             leading_term: 0,
         };
-        let caller = Caller::new(&name, Some(CLUSTER), None).of_version(version);
+        let caller = Caller::new(&name, Some(CLUSTER), None).with_version(version);
         let gossip = Arc::new(Gossip::new(own, CLUSTER, socket, caller, Arc::new(SystemClock)));
         let mut running = JoinSet::new();
         running.spawn(Arc::clone(&gossip).run());

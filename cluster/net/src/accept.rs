@@ -17,9 +17,9 @@ use tokio_rustls::{TlsAcceptor, rustls};
 use crate::refusals::Refusals;
 
 /// How long somebody may take to show its key, or to say anything.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections on which that is awaited. More wait in the listener.
-const GREETED_MAX: usize = 1024;
+const HANDSHAKES_MAX: usize = 1024;
 /// How long nothing is accepted after that has failed, as where too many files are open.
 const PAUSE: Duration = Duration::from_millis(100);
 /// What the first message of TLS begins with.
@@ -40,7 +40,7 @@ pub fn open(
             if first[0] == TLS_HANDSHAKE {
                 // The answer is not what it expects, from which it knows.
                 let reason = "it has a cluster key, and this cluster has none";
-                refusals.note("", &peer.ip().to_string(), reason);
+                refusals.record("", &peer.ip().to_string(), reason);
             }
             Some(connection)
         }
@@ -59,8 +59,8 @@ pub fn sealed(
             match key.accept(connection).await {
                 Ok(connection) => Some(connection),
                 Err(error) => {
-                    if let Some(reason) = trouble(&error) {
-                        refusals.note("", &peer.ip().to_string(), reason);
+                    if let Some(reason) = rejection_reason(&error) {
+                        refusals.record("", &peer.ip().to_string(), reason);
                     }
                     None
                 }
@@ -71,7 +71,7 @@ pub fn sealed(
 
 /// Tells what is wrong with the key of somebody who was not let in. One that has only looked whether somebody
 /// listens has done nothing wrong.
-fn trouble(error: &io::Error) -> Option<&'static str> {
+fn rejection_reason(error: &io::Error) -> Option<&'static str> {
     match error.get_ref()?.downcast_ref()? {
         rustls::Error::InvalidMessage(_) | rustls::Error::NoCertificatesPresented => {
             Some("it has no cluster key")
@@ -80,37 +80,40 @@ fn trouble(error: &io::Error) -> Option<&'static str> {
     }
 }
 
-/// Accepts connections and hands those on that `greet` returns. Nobody waits for somebody else's greeting.
+/// Accepts connections and hands those on that `handshake` returns. Nobody waits for somebody else's greeting.
 fn accept<C, F>(
     listener: TcpListener,
-    greet: impl Fn(TcpStream, SocketAddr) -> F,
+    handshake: impl Fn(TcpStream, SocketAddr) -> F,
 ) -> impl Stream<Item = io::Result<C>>
 where
     C: Send + 'static,
     F: Future<Output = Option<C>> + Send + 'static,
 {
-    let greeted = JoinSet::new();
-    stream::unfold((listener, greeted, greet), async |(listener, mut greeted, greet)| {
-        loop {
-            tokio::select! {
-                Some(connection) = greeted.join_next() => {
-                    if let Ok(Ok(Some(connection))) = connection {
-                        return Some((Ok(connection), (listener, greeted, greet)));
+    let handshakes = JoinSet::new();
+    stream::unfold(
+        (listener, handshakes, handshake),
+        async |(listener, mut handshakes, handshake)| {
+            loop {
+                tokio::select! {
+                    Some(connection) = handshakes.join_next() => {
+                        if let Ok(Ok(Some(connection))) = connection {
+                            return Some((Ok(connection), (listener, handshakes, handshake)));
+                        }
                     }
-                }
-                accepted = listener.accept(), if greeted.len() < GREETED_MAX => match accepted {
-                    Ok((connection, peer)) => {
-                        // Small answers, such as credits and single rows, do not wait for anything.
-                        let _ = connection.set_nodelay(true);
-                        let greeting = greet(connection, peer);
-                        greeted.spawn(tokio::time::timeout(GREETING_TIMEOUT, greeting));
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "connections are not accepted for a moment");
-                        SystemClock.sleep(PAUSE).await;
+                    accepted = listener.accept(), if handshakes.len() < HANDSHAKES_MAX => match accepted {
+                        Ok((connection, peer)) => {
+                            // Small answers, such as credits and single rows, do not wait for anything.
+                            let _ = connection.set_nodelay(true);
+                            let pending = handshake(connection, peer);
+                            handshakes.spawn(tokio::time::timeout(HANDSHAKE_TIMEOUT, pending));
+                        }
+                        Err(error) => {
+                            tracing::warn!(%error, "connections are not accepted for a moment");
+                            SystemClock.sleep(PAUSE).await;
+                        }
                     }
                 }
             }
-        }
-    })
+        },
+    )
 }

@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 use tonic::{GrpcMethod, Request, Status};
 
 /// What a call takes at most of which nothing else is known.
-const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
+const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
 /// What one takes that waits for a job: for a checkpoint, which may take ten minutes and be tried again, or for its
 /// last commit.
 const JOB_TIMEOUT: Duration = Duration::from_mins(30);
@@ -24,28 +24,29 @@ pub type Connection = InterceptedService<Channel, Deadline>;
 pub struct Deadline;
 
 /// Returns a connection with deadlines.
-pub fn limited(channel: Channel) -> Connection {
+pub fn with_deadlines(channel: Channel) -> Connection {
     InterceptedService::new(channel, Deadline)
 }
 
 /// Returns how long a method may take to answer; `None` where that comes behind a stream of the caller's.
-fn longest(service: &str, method: &str) -> Option<Duration> {
+fn timeout_for(service: &str, method: &str) -> Option<Duration> {
     match (service, method) {
         ("rainstorm.files.v1.Files", "Put") | ("rainstorm.masters.v1.Masters", "Follow") => None,
         ("rainstorm.client.v1.Client", "Savepoint" | "CancelJob" | "RemoveJobs") => {
             Some(JOB_TIMEOUT)
         }
-        _ => Some(ANSWER_TIMEOUT),
+        _ => Some(DEFAULT_TIMEOUT),
     }
 }
 
 impl Interceptor for Deadline {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let method = request.extensions().get::<GrpcMethod<'static>>();
-        let longest = method.and_then(|method| longest(method.service(), method.method()));
-        if let Some(longest) = longest.filter(|_| !request.metadata().contains_key("grpc-timeout"))
+        let timeout_for = method.and_then(|method| timeout_for(method.service(), method.method()));
+        if let Some(timeout_for) =
+            timeout_for.filter(|_| !request.metadata().contains_key("grpc-timeout"))
         {
-            request.set_timeout(longest);
+            request.set_timeout(timeout_for);
         }
         Ok(request)
     }
@@ -77,3 +78,7 @@ mod tests {
         assert_eq!(own, Some("5000000u".to_owned()));
     }
 }
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use with_deadlines as limited;

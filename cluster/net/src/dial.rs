@@ -7,7 +7,7 @@ use tonic::transport::{Endpoint, Error};
 use tonic::{Request, Status};
 use uuid::Uuid;
 
-use crate::deadline::{Connection, limited};
+use crate::deadline::{Connection, with_deadlines};
 use crate::key::ClusterKey;
 
 /// How long a node may take to accept a connection.
@@ -58,13 +58,13 @@ impl Caller {
     }
 
     /// Makes what a command says of itself.
-    pub fn of_command(key: Option<ClusterKey>) -> Self {
+    pub fn for_client(key: Option<ClusterKey>) -> Self {
         Self { key, ..Self::default() }
     }
 
     /// Makes a node of another version.
     #[must_use]
-    pub fn of_version(self, version: &'static str) -> Self {
+    pub fn with_version(self, version: &'static str) -> Self {
         Self { version: Version(version), ..self }
     }
 
@@ -132,9 +132,8 @@ pub(crate) fn name_of<T>(request: &Request<T>) -> Option<&str> {
 /// Where the address is none.
 pub fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error> {
     let endpoint = match caller.key() {
-        Some(key) => {
-            Endpoint::from_shared(format!("https://{address}"))?.tls_config(key.of_client())?
-        }
+        Some(key) => Endpoint::from_shared(format!("https://{address}"))?
+            .tls_config(key.tls_client_config())?,
         None => Endpoint::from_shared(format!("http://{address}"))?,
     };
     Ok(endpoint
@@ -152,7 +151,7 @@ pub fn endpoint(address: &str, caller: &Caller) -> Result<Endpoint, Error> {
 /// # Errors
 /// Where the address is none.
 pub fn connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
-    Ok(limited(endpoint(address, caller)?.connect_lazy()))
+    Ok(with_deadlines(endpoint(address, caller)?.connect_lazy()))
 }
 
 /// Returns such a connection for rows, which is given up sooner: a job stands still for as long as it is cut. It bears
@@ -162,22 +161,22 @@ pub fn connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
 /// Where the address is none.
 pub fn exchange_connection(address: &str, caller: &Caller) -> Result<Connection, Error> {
     let endpoint = endpoint(address, caller)?.http2_keep_alive_interval(Duration::from_secs(1));
-    Ok(limited(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
+    Ok(with_deadlines(endpoint.keep_alive_timeout(CONNECT_TIMEOUT).connect_lazy()))
 }
 
 /// What connections fail with where one side has another cluster key than the other, or none.
-const KEY_TROUBLES: [(&str, &str); 3] = [
+const KEY_MISMATCHES: [(&str, &str); 3] = [
     ("invalid peer certificate", "its cluster key is another one"),
     ("received corrupt message", "it has no cluster key, and --cluster-key-file gives one"),
     ("frame with invalid size", "it may have a cluster key, to be given with --cluster-key-file"),
 ];
 
 /// Tells what is wrong with the key of a node that could not be connected to, if it is that.
-pub fn key_trouble(error: &dyn std::error::Error) -> Option<&'static str> {
+pub fn key_mismatch(error: &dyn std::error::Error) -> Option<&'static str> {
     let mut next = Some(error);
     while let Some(error) = next {
         let text = error.to_string();
-        if let Some((_, said)) = KEY_TROUBLES.iter().find(|(sign, _)| text.contains(sign)) {
+        if let Some((_, said)) = KEY_MISMATCHES.iter().find(|(sign, _)| text.contains(sign)) {
             return Some(said);
         }
         next = error.source();
@@ -207,3 +206,15 @@ mod tests {
         assert_eq!(refused.message(), format!("node is a node of cluster {one}, not of {other}"));
     }
 }
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Caller {
+    pub fn of_command(key: Option<ClusterKey>) -> Self {
+        Self::for_client(key)
+    }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use key_mismatch as key_trouble;

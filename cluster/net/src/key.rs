@@ -118,7 +118,7 @@ impl ClusterKey {
     /// # Errors
     /// `Crypto`.
     #[expect(deprecated, reason = "connections to others are made by the same provider")]
-    pub fn of_server(&self) -> Result<TlsAcceptor, KeyError> {
+    pub fn tls_acceptor(&self) -> Result<TlsAcceptor, KeyError> {
         let failed = |error: &dyn std::error::Error| KeyError::Crypto(error.to_string());
         let certificate = CertificateDer::from_pem_slice(self.0.certificate.as_bytes());
         let certificate = certificate.map_err(|error| failed(&error))?;
@@ -141,7 +141,7 @@ impl ClusterKey {
     }
 
     /// Returns how a client does so.
-    pub(crate) fn of_client(&self) -> ClientTlsConfig {
+    pub(crate) fn tls_client_config(&self) -> ClientTlsConfig {
         ClientTlsConfig::new()
             .identity(self.identity())
             .ca_certificate(Certificate::from_pem(&self.0.certificate))
@@ -149,7 +149,7 @@ impl ClusterKey {
     }
 
     /// Returns the key that one sender seals its packets with.
-    pub fn of_sender(&self, sender: &[u8]) -> LessSafeKey {
+    pub fn gossip_key(&self, sender: &[u8]) -> LessSafeKey {
         let material = [self.0.secret.as_slice(), sender].concat();
         let key = blake3::derive_key("rainstorm 2026 gossip", &material);
         let key = UnboundKey::new(&CHACHA20_POLY1305, &key);
@@ -185,5 +185,13 @@ mod tests {
         assert_ne!(certificate(&one), certificate(&other));
         assert_eq!(parse("abc"), None);
         assert_eq!(parse(&"g".repeat(64)), None);
+    }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl ClusterKey {
+    pub fn of_server(&self) -> Result<TlsAcceptor, KeyError> {
+        Self::tls_acceptor(self)
     }
 }

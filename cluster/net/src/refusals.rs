@@ -12,7 +12,7 @@ use crate::dial::{self, Caller};
 /// Time between two records of the same refusal.
 const INTERVAL: Duration = Duration::from_mins(1);
 /// Refusals that are kept in mind. Whoever makes up more names than these is logged more often.
-const KEPT: usize = 256;
+const TRACKED_MAX: usize = 256;
 
 /// Logs whom a node refuses: each for the same reason once a minute, however often it tries. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -34,7 +34,7 @@ impl Refusals {
     }
 
     /// Notes that a node was refused. Of one that has not said its name that is empty.
-    pub fn note(&self, peer: &str, address: &str, reason: &str) {
+    pub fn record(&self, peer: &str, address: &str, reason: &str) {
         let tries = self.count([peer, address, reason].map(str::to_owned));
         if let Some(tries) = tries {
             tracing::warn!(peer, address, error = reason, tries, "a node was refused");
@@ -54,10 +54,10 @@ impl Refusals {
             *known = Logged { at: now, since: 0 };
             return Some(tries);
         }
-        if logged.len() >= KEPT {
+        if logged.len() >= TRACKED_MAX {
             logged.retain(|_, known| now.since(known.at) < INTERVAL);
         }
-        if logged.len() >= KEPT {
+        if logged.len() >= TRACKED_MAX {
             logged.pop_first();
         }
         logged.insert(refusal, Logged { at: now, since: 0 });
@@ -73,7 +73,7 @@ impl Refusals {
             Ok(()) => Ok(request),
             Err(status) => {
                 let (peer, address) = sender_of(&request);
-                self.note(&peer, &address, status.message());
+                self.record(&peer, &address, status.message());
                 Err(status)
             }
         }
@@ -107,9 +107,9 @@ mod tests {
     #[test]
     fn no_more_refusals_are_kept_in_mind_than_there_is_room_for() {
         let refusals = Refusals::new(Arc::new(SimulatedClock::new(0)));
-        for number in 0..2 * KEPT {
+        for number in 0..2 * TRACKED_MAX {
             assert_eq!(refusals.count([number.to_string(), String::new(), String::new()]), Some(1));
         }
-        assert_eq!(refusals.logged.lock().unwrap().len(), KEPT);
+        assert_eq!(refusals.logged.lock().unwrap().len(), TRACKED_MAX);
     }
 }

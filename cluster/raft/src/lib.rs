@@ -6,7 +6,7 @@
 //!
 //! A state machine without I/O. It is told the time and what has come ([`Raft::handle_message`],
 //! [`Raft::handle_timeout`]) and what is wanted of it ([`Raft::propose`], [`Raft::read`]); then whoever
-//! drives it takes its [`Work`], does that in its order, says when it is [saved](Raft::saved), and takes
+//! drives it takes its [`Ready`], does that in its order, says when it is [saved](Raft::on_persisted), and takes
 //! work again until there is none. So all that has come meanwhile shares one write to the disk, and a
 //! leader's disk and those of the others write at the same time.
 
@@ -18,4 +18,4 @@ pub mod simulation;
 pub mod wire;
 
 pub use message::{Content, Entry, Group, Index, Kind, Message, Position, Term};
-pub use node::{Ballot, ChangeError, Config, Raft, Saved, Work};
+pub use node::{ChangeError, Config, HardState, PersistentState, Raft, Ready};

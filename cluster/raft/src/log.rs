@@ -6,18 +6,18 @@ use crate::message::{Content, Entry, Group, Index, Position, Term};
 
 /// Entries behind a position, up to which the log is known by other means.
 #[derive(Debug, Clone)]
-pub(crate) struct Entries {
+pub(crate) struct RaftLog {
     base: Position,
-    kept: VecDeque<Entry>,
+    entries: VecDeque<Entry>,
     /// Who decided at the base, and each group since, with its entry.
     groups: Vec<(Index, Group)>,
     /// Of all entries.
     bytes: usize,
 }
 
-impl Entries {
+impl RaftLog {
     pub(crate) fn new(base: Position, group: Group) -> Self {
-        Self { base, kept: VecDeque::new(), groups: vec![(base.index, group)], bytes: 0 }
+        Self { base, entries: VecDeque::new(), groups: vec![(base.index, group)], bytes: 0 }
     }
 
     /// Returns where the entries begin.
@@ -26,7 +26,7 @@ impl Entries {
     }
 
     pub(crate) fn last(&self) -> Position {
-        self.kept.back().map_or(self.base, |entry| entry.at)
+        self.entries.back().map_or(self.base, |entry| entry.at)
     }
 
     /// Returns the group that decides, and the entry that made it.
@@ -51,7 +51,7 @@ impl Entries {
 
     fn get(&self, index: Index) -> Option<&Entry> {
         let place = index.checked_sub(self.base.index + 1)?;
-        self.kept.get(usize::try_from(place).ok()?)
+        self.entries.get(usize::try_from(place).ok()?)
     }
 
     /// Returns the entries from one to another.
@@ -60,7 +60,7 @@ impl Entries {
     }
 
     /// Returns entries from one on, which together have about `bytes_max`, and at least one if there is any.
-    pub(crate) fn some(&self, from: Index, bytes_max: usize) -> Vec<Entry> {
+    pub(crate) fn batch(&self, from: Index, bytes_max: usize) -> Vec<Entry> {
         let mut left = Some(bytes_max);
         (from..)
             .map_while(|index| self.get(index))
@@ -87,12 +87,12 @@ impl Entries {
             self.groups.push((entry.at.index, group.clone()));
         }
         self.bytes += entry.content.size();
-        self.kept.push_back(entry);
+        self.entries.push_back(entry);
     }
 
     /// Takes an entry and all behind it away.
-    pub(crate) fn cut_from(&mut self, index: Index) {
-        let cut = self.kept.drain((index - self.base.index - 1) as usize..);
+    pub(crate) fn truncate_from(&mut self, index: Index) {
+        let cut = self.entries.drain((index - self.base.index - 1) as usize..);
         self.bytes -= cut.map(|entry| entry.content.size()).sum::<usize>();
         self.groups.retain(|(since, _)| *since < index || *since == self.base.index);
     }
@@ -100,7 +100,7 @@ impl Entries {
     /// Returns up to where entries are more than `kept_bytes` allow. Where they are, half of it is kept, so that
     /// this is seldom.
     pub(crate) fn excess(&self, kept_bytes: usize) -> Option<Index> {
-        if self.kept.is_empty() || self.bytes <= kept_bytes && kept_bytes > 0 {
+        if self.entries.is_empty() || self.bytes <= kept_bytes && kept_bytes > 0 {
             return None;
         }
         let mut left = self.bytes;
@@ -109,14 +109,14 @@ impl Entries {
             left -= entry.content.size();
             kept_bytes == 0 || before > kept_bytes / 2
         };
-        self.kept.iter().take_while(has_too_much).last().map(|entry| entry.at.index)
+        self.entries.iter().take_while(has_too_much).last().map(|entry| entry.at.index)
     }
 
     /// Moves the base up to an entry that is here. What came before it is gone.
-    pub(crate) fn forget_up_to(&mut self, index: Index) {
+    pub(crate) fn compact_to(&mut self, index: Index) {
         let Some(term) = self.term_at(index) else { return };
         let group = self.group_at(index).clone();
-        let gone = self.kept.drain(..(index - self.base.index) as usize);
+        let gone = self.entries.drain(..(index - self.base.index) as usize);
         self.bytes -= gone.map(|entry| entry.content.size()).sum::<usize>();
         self.base = Position { term, index };
         self.groups.retain(|(since, _)| *since > index);
@@ -131,9 +131,9 @@ mod tests {
 
     use super::*;
 
-    fn filled(terms: &[Term]) -> Entries {
+    fn filled(terms: &[Term]) -> RaftLog {
         let mut entries =
-            Entries::new(Position { term: 1, index: 10 }, Group::of(Uuid::from_u128(1)));
+            RaftLog::new(Position { term: 1, index: 10 }, Group::of(Uuid::from_u128(1)));
         for (index, term) in (11..).zip(terms) {
             let content = Content::Command(Bytes::from(vec![0; 100]));
             entries.push(Entry { at: Position { term: *term, index }, content });
@@ -146,9 +146,9 @@ mod tests {
         let entries = filled(&[1, 1, 2, 2, 4]);
         assert_eq!((entries.term_at(9), entries.term_at(10)), (None, Some(1)));
         assert_eq!((entries.term_at(13), entries.term_at(16)), (Some(2), None));
-        assert_eq!(entries.some(12, 150).len(), 2);
-        assert_eq!(entries.some(12, 0).len(), 1);
-        assert_eq!(entries.some(16, 100), []);
+        assert_eq!(entries.batch(12, 150).len(), 2);
+        assert_eq!(entries.batch(12, 0).len(), 1);
+        assert_eq!(entries.batch(16, 100), []);
         assert_eq!((entries.before_term_of(15), entries.before_term_of(14)), (14, 12));
         assert_eq!(entries.before_term_of(12), 10);
     }
@@ -163,9 +163,9 @@ mod tests {
         }
         assert_eq!(entries.group(), (&group(3), 14));
         assert_eq!((entries.group_at(12), entries.group_at(13)), (&group(1), &group(2)));
-        entries.cut_from(14);
+        entries.truncate_from(14);
         assert_eq!(entries.group(), (&group(2), 13));
-        entries.forget_up_to(13);
+        entries.compact_to(13);
         assert_eq!((entries.group(), entries.last().index), ((&group(2), 13), 13));
     }
 }

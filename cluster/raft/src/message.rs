@@ -31,7 +31,7 @@ pub struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Content {
     /// A leader's term begins: what came before is decided as soon as this is.
-    Begin,
+    NoOp,
     /// Who decides, from here on.
     Group(Group),
     /// Something for those who read the log.
@@ -42,7 +42,7 @@ impl Content {
     /// Returns how much of a message it takes, roughly.
     pub(crate) fn size(&self) -> usize {
         match self {
-            Self::Begin => 0,
+            Self::NoOp => 0,
             Self::Group(group) => (group.voters.len() + group.learners.len()) * size_of::<Uuid>(),
             Self::Command(bytes) => bytes.len(),
         }
@@ -75,7 +75,7 @@ impl Group {
     }
 
     /// Returns the greatest number that most voters have reached.
-    pub fn reached(&self, of: impl Fn(Uuid) -> u64) -> u64 {
+    pub fn quorum_value(&self, of: impl Fn(Uuid) -> u64) -> u64 {
         let mut all: Vec<u64> = self.voters.iter().map(|voter| of(*voter)).collect();
         all.sort_unstable();
         // Of three the second, of four the second, too: three have it.
@@ -95,39 +95,39 @@ pub struct Message {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
     /// Asks for a vote; a preliminary one binds nobody and shows whether an election is worth it.
-    Ask {
-        preliminary: bool,
+    RequestVote {
+        pre_vote: bool,
         last: Position,
     },
-    Vote {
-        preliminary: bool,
+    RequestVoteResponse {
+        pre_vote: bool,
         granted: bool,
     },
     /// The leader's entries behind a position, or none as a sign of life; and how much is decided.
-    Append {
+    AppendEntries {
         before: Position,
         entries: Vec<Entry>,
         committed: Index,
         round: u64,
     },
     /// A sign of life to a node that needs entries which the leader has no more: it needs a snapshot.
-    Behind {
+    SnapshotRequired {
         round: u64,
     },
     /// Up to which entry a node has the leader's log; or, where it cannot tell, from behind which entry the
     /// leader should try. `round` is that of the message which this answers.
-    Appended {
+    AppendEntriesResponse {
         result: Result<Index, Index>,
         round: u64,
     },
     /// Asks the leader up to where the log has to be known for a read.
-    AskRead {
+    ReadIndex {
         read: u64,
     },
-    Read {
+    ReadIndexResponse {
         read: u64,
         index: Index,
     },
     /// The leader wants the receiver to lead.
-    TakeOver,
+    TimeoutNow,
 }

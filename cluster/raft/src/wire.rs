@@ -8,7 +8,7 @@ use rainstorm_proto::{log as proto, masters};
 use uuid::Uuid;
 
 use crate::message::{Content, Entry, Group, Kind, Message, Position};
-use crate::node::Ballot;
+use crate::node::HardState;
 
 const ENTRY_FORMAT: Format = Format::new("Raft entry", 1);
 
@@ -28,13 +28,13 @@ impl From<proto::Position> for Position {
     }
 }
 
-impl From<Ballot> for proto::Ballot {
-    fn from(Ballot { term, vote }: Ballot) -> Self {
+impl From<HardState> for proto::Ballot {
+    fn from(HardState { term, vote }: HardState) -> Self {
         Self { term, vote: vote.map(bytes).unwrap_or_default() }
     }
 }
 
-impl From<proto::Ballot> for Ballot {
+impl From<proto::Ballot> for HardState {
     fn from(proto::Ballot { term, vote }: proto::Ballot) -> Self {
         Self { term, vote: Uuid::from_slice(&vote).ok() }
     }
@@ -59,7 +59,7 @@ impl From<&Entry> for proto::Entry {
     fn from(entry: &Entry) -> Self {
         use proto::entry::Content as Written;
         let content = match &entry.content {
-            Content::Begin => None,
+            Content::NoOp => None,
             Content::Group(group) => Some(Written::Group(group.into())),
             Content::Command(bytes) => Some(Written::Command(bytes.clone())),
         };
@@ -76,7 +76,7 @@ pub fn check_entries(entries: &[proto::Entry]) -> Result<(), NewerFormat> {
 pub fn entry(entry: proto::Entry) -> Option<Entry> {
     use proto::entry::Content as Written;
     let content = match entry.content {
-        None => Content::Begin,
+        None => Content::NoOp,
         Some(Written::Group(found)) => Content::Group(group(&found)?),
         Some(Written::Command(bytes)) => Content::Command(bytes),
     };
@@ -87,27 +87,31 @@ pub fn entry(entry: proto::Entry) -> Option<Entry> {
 pub fn message_to_wire(from: Uuid, message: &Message) -> masters::LogMessage {
     use masters::log_message::Kind as Written;
     let kind = match &message.kind {
-        Kind::Ask { preliminary, last } => {
-            Written::Ask(masters::Ask { preliminary: *preliminary, last: Some((*last).into()) })
+        Kind::RequestVote { pre_vote, last } => {
+            Written::Ask(masters::Ask { preliminary: *pre_vote, last: Some((*last).into()) })
         }
-        Kind::Vote { preliminary, granted } => {
-            Written::Vote(masters::Vote { preliminary: *preliminary, granted: *granted })
+        Kind::RequestVoteResponse { pre_vote, granted } => {
+            Written::Vote(masters::Vote { preliminary: *pre_vote, granted: *granted })
         }
-        Kind::Append { before, entries, committed, round } => Written::Append(masters::Append {
-            before: Some((*before).into()),
-            entries: entries.iter().map(Into::into).collect(),
-            committed: *committed,
-            round: *round,
-        }),
-        Kind::Behind { round } => Written::Behind(*round),
-        Kind::Appended { result, round } => Written::Appended(masters::Appended {
+        Kind::AppendEntries { before, entries, committed, round } => {
+            Written::Append(masters::Append {
+                before: Some((*before).into()),
+                entries: entries.iter().map(Into::into).collect(),
+                committed: *committed,
+                round: *round,
+            })
+        }
+        Kind::SnapshotRequired { round } => Written::Behind(*round),
+        Kind::AppendEntriesResponse { result, round } => Written::Appended(masters::Appended {
             matches: result.is_ok(),
             index: result.unwrap_or_else(|index| index),
             round: *round,
         }),
-        Kind::AskRead { read } => Written::AskRead(*read),
-        Kind::Read { read, index } => Written::Read(masters::Read { read: *read, index: *index }),
-        Kind::TakeOver => Written::TakeOver(masters::TakeOver {}),
+        Kind::ReadIndex { read } => Written::AskRead(*read),
+        Kind::ReadIndexResponse { read, index } => {
+            Written::Read(masters::Read { read: *read, index: *index })
+        }
+        Kind::TimeoutNow => Written::TakeOver(masters::TakeOver {}),
     };
     masters::LogMessage { from: bytes(from), term: message.term, kind: Some(kind), space: None }
 }
@@ -117,25 +121,28 @@ pub fn message_from_wire(message: masters::LogMessage) -> Option<(Uuid, Message)
     use masters::log_message::Kind as Written;
     let masters::LogMessage { from, term, kind, .. } = message;
     let kind = match kind? {
-        Written::Ask(masters::Ask { preliminary, last }) => {
-            Kind::Ask { preliminary, last: last.unwrap_or_default().into() }
+        Written::Ask(masters::Ask { preliminary: pre_vote, last }) => {
+            Kind::RequestVote { pre_vote, last: last.unwrap_or_default().into() }
         }
-        Written::Vote(masters::Vote { preliminary, granted }) => {
-            Kind::Vote { preliminary, granted }
+        Written::Vote(masters::Vote { preliminary: pre_vote, granted }) => {
+            Kind::RequestVoteResponse { pre_vote, granted }
         }
         Written::Append(masters::Append { before, entries, committed, round }) => {
             let before: Position = before.unwrap_or_default().into();
             let entries: Vec<Entry> = entries.into_iter().map(entry).collect::<Option<_>>()?;
             let follow = (before.index + 1..).zip(&entries).all(|(index, it)| it.at.index == index);
-            follow.then_some(Kind::Append { before, entries, committed, round })?
+            follow.then_some(Kind::AppendEntries { before, entries, committed, round })?
         }
-        Written::Behind(round) => Kind::Behind { round },
+        Written::Behind(round) => Kind::SnapshotRequired { round },
         Written::Appended(masters::Appended { matches, index, round }) => {
-            Kind::Appended { result: if matches { Ok(index) } else { Err(index) }, round }
+            Kind::AppendEntriesResponse {
+                result: if matches { Ok(index) } else { Err(index) },
+                round,
+            }
         }
-        Written::AskRead(read) => Kind::AskRead { read },
-        Written::Read(masters::Read { read, index }) => Kind::Read { read, index },
-        Written::TakeOver(_) => Kind::TakeOver,
+        Written::AskRead(read) => Kind::ReadIndex { read },
+        Written::Read(masters::Read { read, index }) => Kind::ReadIndexResponse { read, index },
+        Written::TakeOver(_) => Kind::TimeoutNow,
     };
     Some((Uuid::from_slice(&from).ok()?, Message { term, kind }))
 }
@@ -150,20 +157,20 @@ mod tests {
         let voters = BTreeSet::from([Uuid::from_u128(1), Uuid::from_u128(2)]);
         let group = Group { voters, learners: BTreeSet::from([Uuid::from_u128(3)]) };
         let entries = vec![
-            Entry { at: at(6), content: Content::Begin },
+            Entry { at: at(6), content: Content::NoOp },
             Entry { at: at(7), content: Content::Group(group) },
             Entry { at: at(8), content: Content::Command(Bytes::from_static(b"x")) },
         ];
         let kinds = [
-            Kind::Ask { preliminary: true, last: at(4) },
-            Kind::Vote { preliminary: false, granted: true },
-            Kind::Append { before: at(5), entries, committed: 5, round: 2 },
-            Kind::Behind { round: 2 },
-            Kind::Appended { result: Ok(4), round: 2 },
-            Kind::Appended { result: Err(4), round: 2 },
-            Kind::AskRead { read: 9 },
-            Kind::Read { read: 9, index: 8 },
-            Kind::TakeOver,
+            Kind::RequestVote { pre_vote: true, last: at(4) },
+            Kind::RequestVoteResponse { pre_vote: false, granted: true },
+            Kind::AppendEntries { before: at(5), entries, committed: 5, round: 2 },
+            Kind::SnapshotRequired { round: 2 },
+            Kind::AppendEntriesResponse { result: Ok(4), round: 2 },
+            Kind::AppendEntriesResponse { result: Err(4), round: 2 },
+            Kind::ReadIndex { read: 9 },
+            Kind::ReadIndexResponse { read: 9, index: 8 },
+            Kind::TimeoutNow,
         ];
         for kind in kinds {
             let (from, message) = (Uuid::from_u128(7), Message { term: 4, kind });

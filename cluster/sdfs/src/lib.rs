@@ -32,7 +32,7 @@ mod threads;
 
 pub use chunks::id::ChunkId;
 pub use chunks::node::Chunks;
-pub use chunks::wire::epoch_from_wire;
+pub use chunks::wire::layout_from_wire;
 pub use client::multipart::UPLOADS;
 pub use client::remote::RemoteStore;
 pub use client::routed::RoutedStore;
@@ -49,3 +49,7 @@ pub use server::chunks::ChunksServer;
 pub use server::files::FilesServer;
 pub use server::masters::MastersServer;
 pub use space::is_full;
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use layout_from_wire as epoch_from_wire;

@@ -32,7 +32,7 @@ impl Threads {
 
     /// Does what has to go on while its caller is busy: a transfer that stands still holds up others on its
     /// connection, and makes the other node look slow. It begins when it is first polled and ends when it is dropped.
-    pub(crate) async fn steadily<T: Send + 'static>(
+    pub(crate) async fn in_background<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {

@@ -14,12 +14,16 @@ mod wire;
 
 pub use merge::Merge;
 pub use merge::Merged;
-pub use service::LogsOfNode;
+pub use service::LogService;
 pub use source::Answer;
 pub use source::Source;
-pub use sources::Begun;
 pub use sources::Sources;
+pub use sources::StartedSearch;
 pub use sources::is_gone;
 pub use wire::check;
 pub use wire::level_to_wire;
 pub use wire::record_to_wire;
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use {LogService as LogsOfNode, StartedSearch as Begun};

@@ -26,13 +26,13 @@ type Replies = mpsc::Sender<Result<proto::SearchReply, Status>>;
 
 /// Answers questions about a node's log.
 #[derive(Debug, Clone)]
-pub struct LogsOfNode {
+pub struct LogService {
     pub journal: Arc<Journal>,
     /// The node.
     pub node: Uuid,
 }
 
-impl LogsOfNode {
+impl LogService {
     /// Returns the service to be served at the node's address.
     pub fn service(self) -> LogsServer<Self> {
         LogsServer::new(self)
@@ -81,7 +81,7 @@ impl LogsOfNode {
 }
 
 #[tonic::async_trait]
-impl Logs for LogsOfNode {
+impl Logs for LogService {
     type SearchStream = ReceiverStream<Result<proto::SearchReply, Status>>;
 
     async fn import(
@@ -89,7 +89,7 @@ impl Logs for LogsOfNode {
         request: Request<proto::Lines>,
     ) -> Result<Response<proto::ImportReply>, Status> {
         let lines = request.into_inner().lines.into_iter();
-        Queue::of_process().put_all(lines.map(|line| wire::line_from_wire(line).record)).await;
+        Queue::global().put_all(lines.map(|line| wire::line_from_wire(line).record)).await;
         Ok(Response::new(proto::ImportReply {}))
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::time::{Clock as _, SystemClock};
-use rainstorm_net::deadline::limited;
+use rainstorm_net::deadline::with_deadlines;
 use rainstorm_net::dial::{Caller, endpoint};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_proto::logs::logs_client::LogsClient;
@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::wire;
 use crate::search::{Found, Outcome};
 use crate::storage::archive::Archived;
-use crate::storage::journal::AtRest;
+use crate::storage::journal::OfflineLog;
 use crate::storage::part::Part;
 
 /// How long a node may take to say who it is.
@@ -51,14 +51,14 @@ pub enum Answer {
 
 /// Why a node could not be asked.
 #[derive(Debug)]
-pub(super) enum NoAnswer {
+pub(super) enum Unreachable {
     /// The connection was refused, so its process has ended, even if the membership does not know yet.
     NotListening,
     /// It may still be running.
     Other(String),
 }
 
-impl NoAnswer {
+impl Unreachable {
     fn of_connecting(error: &tonic::transport::Error) -> Self {
         let causes = std::iter::successors(error.source(), |&cause| cause.source());
         let mut causes = causes.filter_map(|cause| cause.downcast_ref::<io::Error>());
@@ -93,27 +93,27 @@ impl Source {
         address: &str,
         caller: &Caller,
         request: SearchRequest,
-    ) -> Result<(Self, u64), NoAnswer> {
+    ) -> Result<(Self, u64), Unreachable> {
         let opened = async {
-            let endpoint = endpoint(address, caller).map_err(NoAnswer::other)?;
+            let endpoint = endpoint(address, caller).map_err(Unreachable::other)?;
             let channel =
-                endpoint.connect().await.map_err(|error| NoAnswer::of_connecting(&error))?;
-            let mut client =
-                LogsClient::new(limited(channel)).max_decoding_message_size(MAX_MESSAGE_BYTES);
-            let told = |status: Status| NoAnswer::other(status.message());
+                endpoint.connect().await.map_err(|error| Unreachable::of_connecting(&error))?;
+            let mut client = LogsClient::new(with_deadlines(channel))
+                .max_decoding_message_size(MAX_MESSAGE_BYTES);
+            let told = |status: Status| Unreachable::other(status.message());
             let mut replies = client.search(request).await.map_err(told)?.into_inner();
             match replies.message().await.map_err(told)?.and_then(|reply| reply.part) {
                 Some(Reply::Origin(origin)) => Ok((origin, replies)),
-                _ => Err(NoAnswer::other("it does not say who it is")),
+                _ => Err(Unreachable::other("it does not say who it is")),
             }
         };
         let (Origin { node, begin }, replies) = tokio::select! {
             opened = opened => opened?,
-            () = SystemClock.sleep(ANSWER_TIMEOUT) => return Err(NoAnswer::other("it does not answer")),
+            () = SystemClock.sleep(ANSWER_TIMEOUT) => return Err(Unreachable::other("it does not answer")),
         };
-        let uuid = Uuid::from_slice(&node).map_err(NoAnswer::other)?;
+        let uuid = Uuid::from_slice(&node).map_err(Unreachable::other)?;
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
-        tokio::spawn(hand_on(replies, sender));
+        tokio::spawn(forward(replies, sender));
         Ok((Self { name: name.to_owned(), uuid, answers }, begin))
     }
 
@@ -135,7 +135,7 @@ impl Source {
     }
 
     /// Searches the log of a node on this machine's disk that does not run.
-    pub fn at_rest(uuid: Uuid, log: AtRest, request: SearchRequest) -> Self {
+    pub fn offline(uuid: Uuid, log: OfflineLog, request: SearchRequest) -> Self {
         let (sender, answers) = mpsc::channel(ANSWERS_WAITING);
         tokio::task::spawn_blocking(move || search_parts(&log.parts, &request, &sender));
         Self { name: log.node.to_string(), uuid, answers }
@@ -143,7 +143,7 @@ impl Source {
 }
 
 /// Hands on what a node says, until it has said all or nobody listens.
-async fn hand_on(mut replies: Streaming<SearchReply>, answers: mpsc::Sender<Answer>) {
+async fn forward(mut replies: Streaming<SearchReply>, answers: mpsc::Sender<Answer>) {
     loop {
         let answer = match replies.message().await {
             Ok(None) => return,

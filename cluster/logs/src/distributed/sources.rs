@@ -10,9 +10,9 @@ use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::MemberStatus;
 use uuid::Uuid;
 
-use super::source::{NoAnswer, Source};
+use super::source::{Source, Unreachable};
 use crate::storage::archive::{Archived, archived};
-use crate::storage::journal::AtRest;
+use crate::storage::journal::OfflineLog;
 
 /// All who may have lines: nodes, and the cluster's files.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ pub struct Sources {
 
 /// Those who have been asked.
 #[derive(Debug, Default)]
-pub struct Begun {
+pub struct StartedSearch {
     pub sources: Vec<Source>,
     /// Nodes of which lines may be missing, and why.
     pub troubles: Vec<(String, String)>,
@@ -52,60 +52,60 @@ impl Sources {
     }
 
     /// Asks all nodes at once, and looks into the cluster's files for what they do not have.
-    pub async fn begin(&self, members: &[MemberStatus]) -> Begun {
+    pub async fn begin(&self, members: &[MemberStatus]) -> StartedSearch {
         let wanted = members.iter().filter(|member| self.wants(&member.name));
-        let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| is_gone(member));
+        let (gone, there): (Vec<_>, Vec<_>) = wanted.partition(|member| member.is_gone());
         let mut gone: Vec<String> = gone.into_iter().map(|member| member.name.clone()).collect();
         let ask = async |member: &MemberStatus| {
             let MemberStatus { name, address, .. } = member;
             let request = self.request_to(member.uuid.parse().unwrap_or_default());
             (name.clone(), Source::ask(name, address, &self.caller, request).await)
         };
-        let mut begun = Begun::default();
+        let mut started = StartedSearch::default();
         // Numbers of the first lines that nodes still have.
         let mut answered = BTreeMap::new();
         for (name, asked) in join_all(there.into_iter().map(ask)).await {
             match asked {
                 Ok((source, begin)) => {
                     answered.insert(source.uuid, begin);
-                    begun.sources.push(source);
+                    started.sources.push(source);
                 }
-                Err(NoAnswer::NotListening) => gone.push(name),
-                Err(NoAnswer::Other(reason)) => begun.troubles.push((name, reason)),
+                Err(Unreachable::NotListening) => gone.push(name),
+                Err(Unreachable::Other(reason)) => started.troubles.push((name, reason)),
             }
         }
         match self.archived(|segment| is_missing(segment, &answered)).await {
             Ok(kept) => {
                 let has = |name: &str| kept.iter().any(|source| source.name == name);
-                (begun.gone, begun.lost) = gone.into_iter().partition(|name| has(name));
-                begun.sources.extend(kept);
+                (started.gone, started.lost) = gone.into_iter().partition(|name| has(name));
+                started.sources.extend(kept);
             }
-            Err(reason) => begun.troubles.push(("nodes that are gone".to_owned(), reason)),
+            Err(reason) => started.troubles.push(("nodes that are gone".to_owned(), reason)),
         }
-        begun
+        started
     }
 
     /// Searches the log of a node that does not run, and looks into its files for those of others.
     ///
     /// # Errors
     /// Why these cannot be read.
-    pub async fn at_rest(&self, uuid: Uuid, log: AtRest) -> Result<Vec<Source>, String> {
+    pub async fn offline(&self, uuid: Uuid, log: OfflineLog) -> Result<Vec<Source>, String> {
         let answered = BTreeMap::from([(uuid, log.begin)]);
         let mut sources = match &self.files {
             Some(_) => self.archived(|segment| is_missing(segment, &answered)).await?,
             None => Vec::new(),
         };
         if self.wants(&log.node) {
-            sources.push(Source::at_rest(uuid, log, self.request.clone()));
+            sources.push(Source::offline(uuid, log, self.request.clone()));
         }
         Ok(sources)
     }
 
     /// Goes on with the lines of a node from a number on: it may have started again since it was asked, or be gone,
     /// and the cluster's files have the rest.
-    pub async fn go_on(&self, member: &MemberStatus, from: u64) -> Option<Source> {
+    pub async fn resume(&self, member: &MemberStatus, from: u64) -> Option<Source> {
         let request = SearchRequest { last: None, from: Some(from), ..self.request.clone() };
-        if !is_gone(member) {
+        if !member.is_gone() {
             let asked = Source::ask(&member.name, &member.address, &self.caller, request).await;
             return asked.ok().map(|(source, _)| source);
         }
@@ -146,5 +146,16 @@ fn is_missing(segment: &Archived, answered: &BTreeMap<Uuid, u64>) -> bool {
 
 /// Tells whether a node has left, or has been given up.
 pub fn is_gone(member: &MemberStatus) -> bool {
-    ["dead", "left"].contains(&&*member.state)
+    member.is_gone()
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Sources {
+    pub async fn go_on(&self, m: &MemberStatus, f: u64) -> Option<Source> {
+        Self::resume(self, m, f).await
+    }
+    pub async fn at_rest(&self, u: Uuid, l: OfflineLog) -> Result<Vec<Source>, String> {
+        Self::offline(self, u, l).await
+    }
 }

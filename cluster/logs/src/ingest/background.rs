@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 /// A thread that ends when this is dropped, once it has done what is left.
 #[derive(Debug)]
 pub(crate) struct Background {
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -21,16 +21,16 @@ impl Background {
         name: &str,
         work: impl FnOnce(&AtomicBool) + Send + 'static,
     ) -> io::Result<Self> {
-        let is_over = Arc::new(AtomicBool::new(false));
-        let is_told = Arc::clone(&is_over);
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let is_told = Arc::clone(&should_stop);
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || work(&is_told))?;
-        Ok(Self { is_over, thread: Some(thread) })
+        Ok(Self { should_stop, thread: Some(thread) })
     }
 }
 
 impl Drop for Background {
     fn drop(&mut self) {
-        self.is_over.store(true, Ordering::Release);
+        self.should_stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
             thread.thread().unpark();
             // A panic has been logged.

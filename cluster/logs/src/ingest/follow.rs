@@ -20,15 +20,15 @@ use super::lines::LineBuffer;
 use super::queue::Queue;
 
 /// Time between two looks for new lines.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a file is read on that has no name any more: whoever writes it may not know yet.
-const NAMELESS_TIME: Duration = Duration::from_mins(5);
+const UNLINKED_GRACE: Duration = Duration::from_mins(5);
 /// Bytes by which a file is known again.
-const BEGINNING_BYTES: u64 = 256;
+const FINGERPRINT_BYTES: u64 = 256;
 /// Where positions are kept.
-const MARKS: &str = "followed";
+const OFFSETS_FILE: &str = "followed";
 /// The newest version of that file that this release reads. Later versions begin with a line `version N`.
-const MARKS_VERSION: u64 = 1;
+const OFFSETS_VERSION: u64 = 1;
 
 /// Files of another service.
 #[derive(Debug, Clone)]
@@ -59,17 +59,17 @@ impl Follower {
         }
         check_version(directory)?;
         let mut files = Files::new(patterns, directory);
-        let follow = move |is_over: &AtomicBool| {
+        let follow = move |should_stop: &AtomicBool| {
             let mut kept = None;
-            while !is_over.load(Ordering::Acquire) {
-                files.look(now_us, &queue);
+            while !should_stop.load(Ordering::Acquire) {
+                files.poll(now_us, &queue);
                 // Lines come once more where the process is killed between these two writes.
-                let marks = Some(files.marks());
-                if marks != kept && queue.wait_until_written() {
-                    files.keep();
-                    kept = marks;
+                let offsets = Some(files.offsets());
+                if offsets != kept && queue.wait_until_written() {
+                    files.save_offsets();
+                    kept = offsets;
                 }
-                thread::park_timeout(LOOK_INTERVAL);
+                thread::park_timeout(POLL_INTERVAL);
             }
         };
         Background::start("log files", follow).map(|thread| Self(Some(thread)))
@@ -78,14 +78,14 @@ impl Follower {
 
 /// Refuses positions that a newer release has written.
 fn check_version(directory: &Path) -> io::Result<()> {
-    let path = directory.join(MARKS);
+    let path = directory.join(OFFSETS_FILE);
     let text = fs::read_to_string(&path).unwrap_or_default();
     let version =
         text.lines().next().and_then(|line| line.strip_prefix("version ")?.parse::<u64>().ok());
-    match version.filter(|version| *version > MARKS_VERSION) {
+    match version.filter(|version| *version > OFFSETS_VERSION) {
         Some(version) => Err(io::Error::other(format!(
             "the positions of log files in '{}' have version {version}, and this release reads up \
-             to version {MARKS_VERSION}: use a newer release, or remove the file",
+             to version {OFFSETS_VERSION}: use a newer release, or remove the file",
             path.display()
         ))),
         None => Ok(()),
@@ -97,10 +97,10 @@ type Inode = (u64, u64);
 
 /// How far a file has been read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Mark {
+struct Offset {
     position: u64,
     /// Checksum of its first bytes: inodes are given again.
-    beginning: u32,
+    fingerprint: u32,
 }
 
 #[derive(Debug)]
@@ -108,29 +108,36 @@ struct Files {
     patterns: Vec<LogFiles>,
     directory: PathBuf,
     /// Where earlier processes were; none if there were none.
-    marks: Option<BTreeMap<Inode, Mark>>,
+    offsets: Option<BTreeMap<Inode, Offset>>,
     open: BTreeMap<Inode, Followed>,
-    has_looked: bool,
+    has_polled: bool,
     /// What has been said to be no file that can be followed.
     refused: BTreeSet<PathBuf>,
 }
 
 impl Files {
     fn new(patterns: Vec<LogFiles>, directory: &Path) -> Self {
-        let marks = fs::read_to_string(directory.join(MARKS)).ok().map(|text| {
+        let offsets = fs::read_to_string(directory.join(OFFSETS_FILE)).ok().map(|text| {
             let mark = |line: &str| {
                 let numbers: Vec<u64> = line.split(' ').map_while(|it| it.parse().ok()).collect();
-                let [device, inode, position, beginning] = *numbers else { return None };
-                Some(((device, inode), Mark { position, beginning: beginning as u32 }))
+                let [device, inode, position, fingerprint] = *numbers else { return None };
+                Some(((device, inode), Offset { position, fingerprint: fingerprint as u32 }))
             };
             text.lines().filter_map(mark).collect()
         });
         let (open, refused) = (BTreeMap::new(), BTreeSet::new());
-        Self { patterns, directory: directory.to_owned(), marks, open, has_looked: false, refused }
+        Self {
+            patterns,
+            directory: directory.to_owned(),
+            offsets,
+            open,
+            has_polled: false,
+            refused,
+        }
     }
 
     /// Puts new lines into a queue while that has room.
-    fn look(&mut self, now_us: fn() -> i64, queue: &Queue) {
+    fn poll(&mut self, now_us: fn() -> i64, queue: &Queue) {
         self.follow_rotated();
         let mut named = BTreeSet::new();
         for (path, format) in self.patterns.iter().flat_map(found).collect::<Vec<_>>() {
@@ -146,24 +153,24 @@ impl Files {
             }
         }
         // What is there at first has been there before.
-        self.marks.get_or_insert_default();
-        self.has_looked = true;
+        self.offsets.get_or_insert_default();
+        self.has_polled = true;
         self.open.retain(|inode, file| {
-            if file.nameless.is_none() && !named.contains(inode) {
+            if file.unmatched_since.is_none() && !named.contains(inode) {
                 tracing::info!(file = %file.path.display(), "a followed file was renamed or removed");
             }
-            let nameless = || file.nameless.unwrap_or_else(Instant::now);
-            file.nameless = (!named.contains(inode)).then(nameless);
-            file.nameless.is_none_or(|since| since.elapsed() < NAMELESS_TIME)
+            let unmatched_since = || file.unmatched_since.unwrap_or_else(Instant::now);
+            file.unmatched_since = (!named.contains(inode)).then(unmatched_since);
+            file.unmatched_since.is_none_or(|since| since.elapsed() < UNLINKED_GRACE)
         });
         // The end of a file that was rotated comes before the beginning of the next.
         let open: BTreeSet<_> = self.open.keys().copied().collect();
         let mut files: Vec<_> = self.open.values_mut().collect();
-        files.sort_by_key(|file| (file.nameless.is_none(), file.opened));
+        files.sort_by_key(|file| (file.unmatched_since.is_none(), file.opened));
         for file in files {
             // What cannot be read now is tried again.
             let is_at_end = file.read(now_us, queue, &open).unwrap_or(true);
-            if !is_at_end && file.nameless.is_some() {
+            if !is_at_end && file.unmatched_since.is_some() {
                 break;
             }
         }
@@ -171,7 +178,7 @@ impl Files {
 
     /// Opens the files that an earlier process read, whatever they are called in their directory by now.
     fn follow_rotated(&mut self) {
-        let Some(marks) = self.marks.clone().filter(|_| !self.has_looked) else { return };
+        let Some(offsets) = self.offsets.clone().filter(|_| !self.has_polled) else { return };
         let beside = |files: &LogFiles| {
             found(&LogFiles { pattern: files.pattern.with_file_name("*"), ..files.clone() })
         };
@@ -179,13 +186,13 @@ impl Files {
         files.sort_by_cached_key(|(path, _)| fs::metadata(path).and_then(|it| it.modified()).ok());
         for (path, format) in files {
             if let Ok(metadata) = fs::metadata(&path)
-                && let Some(mark) = marks.get(&(metadata.dev(), metadata.ino()))
+                && let Some(mark) = offsets.get(&(metadata.dev(), metadata.ino()))
                 && metadata.is_file()
                 // An empty log has no checksum, and another file may have got its inode.
                 && (mark.position > 0 || self.is_rotated_log(&path))
                 && File::open(&path)
-                    .and_then(|file| beginning(&file, mark.position))
-                    .is_ok_and(|found| found == mark.beginning)
+                    .and_then(|file| fingerprint(&file, mark.position))
+                    .is_ok_and(|found| found == mark.fingerprint)
             {
                 // Where it has its name still, a failure is told of in a moment.
                 let _ = self.follow(&path, &metadata, format);
@@ -220,19 +227,21 @@ impl Files {
             return Err(io::Error::other("it is no ordinary file"));
         }
         let file = File::open(path)?;
-        let position = match &mut self.marks {
+        let position = match &mut self.offsets {
             None => metadata.len(),
-            Some(marks) => match marks.remove(&inode) {
-                Some(mark) if beginning(&file, mark.position)? == mark.beginning => mark.position,
+            Some(offsets) => match offsets.remove(&inode) {
+                Some(mark) if fingerprint(&file, mark.position)? == mark.fingerprint => {
+                    mark.position
+                }
                 _ => 0,
             },
         };
         let path = path.to_owned();
         let followed = Followed {
             path,
-            beginning: beginning(&file, position)?,
+            fingerprint: fingerprint(&file, position)?,
             // A position from an earlier process is at the end of a line.
-            is_after_text: position > 0 && (self.marks.is_some() || !is_hole(&file, position)),
+            is_after_text: position > 0 && (self.offsets.is_some() || !is_hole(&file, position)),
             modified: metadata.modified()?,
             file,
             position,
@@ -240,30 +249,30 @@ impl Files {
             line: LineBuffer::default(),
             opened: Instant::now(),
             copy: None,
-            nameless: None,
+            unmatched_since: None,
         };
         self.open.insert(inode, followed);
         Ok(inode)
     }
 
     /// Keeps positions for the next process. Where that fails, some lines will come once more.
-    fn keep(&self) {
-        let _ = write_atomically(&self.directory, MARKS, self.marks().as_bytes());
+    fn save_offsets(&self) {
+        let _ = write_atomically(&self.directory, OFFSETS_FILE, self.offsets().as_bytes());
     }
 
-    fn marks(&self) -> String {
+    fn offsets(&self) -> String {
         let mark = |((device, inode), file): (&Inode, &Followed)| {
             let position = file.position - file.line.waiting_bytes() as u64;
-            let beginning = beginning(&file.file, position).ok()?;
-            Some(format!("{device} {inode} {position} {beginning}\n"))
+            let fingerprint = fingerprint(&file.file, position).ok()?;
+            Some(format!("{device} {inode} {position} {fingerprint}\n"))
         };
         self.open.iter().filter_map(mark).collect()
     }
 }
 
 /// Returns the checksum by which a file is known that has been read up to a position.
-fn beginning(file: &File, position: u64) -> io::Result<u32> {
-    let mut bytes = vec![0; position.min(BEGINNING_BYTES) as usize];
+fn fingerprint(file: &File, position: u64) -> io::Result<u32> {
+    let mut bytes = vec![0; position.min(FINGERPRINT_BYTES) as usize];
     match file.read_exact_at(&mut bytes, 0) {
         Ok(()) => Ok(crc32c::crc32c(&bytes)),
         // It has become shorter, and is another one.
@@ -294,8 +303,8 @@ struct Followed {
     /// A copy that was made before it was emptied, of which the rest is read first.
     copy: Option<File>,
     position: u64,
-    /// As in a [`Mark`].
-    beginning: u32,
+    /// As in a [`Offset`].
+    fingerprint: u32,
     /// Whether the byte before the position was not NUL. A checksum of NUL bytes survives a truncation.
     is_after_text: bool,
     /// Its modification time at the last look.
@@ -303,19 +312,19 @@ struct Followed {
     format: LineFormat,
     line: LineBuffer,
     /// Since when it has no name that is looked for.
-    nameless: Option<Instant>,
+    unmatched_since: Option<Instant>,
 }
 
 impl Followed {
-    fn begin_anew(&mut self) {
-        (self.position, self.beginning, self.line) = (0, 0, LineBuffer::default());
+    fn rewind(&mut self) {
+        (self.position, self.fingerprint, self.line) = (0, 0, LineBuffer::default());
         self.is_after_text = false;
     }
 
     /// Tells whether a file has what was read so far.
     fn is_read_from(&self, file: &File) -> io::Result<bool> {
         Ok(file.metadata()?.len() >= self.position
-            && beginning(file, self.position)? == self.beginning
+            && fingerprint(file, self.position)? == self.fingerprint
             && !(self.is_after_text && is_hole(file, self.position)))
     }
 
@@ -329,7 +338,7 @@ impl Followed {
                 && found.modified().ok()? > self.modified
                 && !open.contains(&(found.dev(), found.ino()));
             let copy = is_new_copy.then(|| File::open(path).ok())??;
-            let checksum = |file| beginning(file, found.len()).ok();
+            let checksum = |file| fingerprint(file, found.len()).ok();
             (checksum(&copy) != checksum(&self.file)).then_some(copy)
         })
     }
@@ -357,7 +366,7 @@ impl Followed {
         if self.copy.is_none() && !self.is_read_from(&self.file)? {
             self.copy = self.find_copy();
             if self.copy.is_none() {
-                self.begin_anew();
+                self.rewind();
             }
         } else if self.copy.is_none() && self.position == 0 && modified != self.modified {
             self.copy = self.find_copy_of_unread(open);
@@ -371,12 +380,12 @@ impl Followed {
                 if self.copy.take().is_none() {
                     return Ok(true);
                 }
-                self.begin_anew();
+                self.rewind();
                 continue;
             }
             self.is_after_text = bytes[length - 1] != 0;
-            let first = BEGINNING_BYTES.saturating_sub(self.position) as usize;
-            self.beginning = crc32c::crc32c_append(self.beginning, &bytes[..first.min(length)]);
+            let first = FINGERPRINT_BYTES.saturating_sub(self.position) as usize;
+            self.fingerprint = crc32c::crc32c_append(self.fingerprint, &bytes[..first.min(length)]);
             self.position += length as u64;
             let file = self.path.to_string_lossy();
             self.line.push(&bytes[..length], |line| {
@@ -405,7 +414,7 @@ mod tests {
     /// Returns what has come since the last time.
     fn news(files: &mut Files) -> String {
         let queue = Queue::default();
-        files.look(|| 7, &queue);
+        files.poll(|| 7, &queue);
         let waiting = queue.writer().unwrap();
         let records = std::iter::from_fn(|| waiting.next());
         records.map(|record| record.text.line().to_owned()).collect::<Vec<_>>().join("|")
@@ -450,7 +459,7 @@ mod tests {
         assert_eq!(news(&mut files), "longer than before");
         append(&path, "half");
         assert_eq!(news(&mut files), "");
-        files.keep();
+        files.save_offsets();
         append(&path, " done\n");
         // While nobody looks.
         fs::rename(&path, &renamed).unwrap();
@@ -509,7 +518,7 @@ mod tests {
         fs::copy(&path, logs.path().join("a.log.1")).unwrap();
         File::create(&path).unwrap();
         assert_eq!(news(&mut files), "copied");
-        files.keep();
+        files.save_offsets();
         drop(files);
         append(&path, "renamed\n");
         fs::rename(&path, logs.path().join("a.log.1")).unwrap();
@@ -520,9 +529,9 @@ mod tests {
     #[test]
     fn positions_of_a_newer_version_are_refused() {
         let kept = tempfile::tempdir().unwrap();
-        fs::write(kept.path().join(MARKS), "1 2 3 4\n").unwrap();
+        fs::write(kept.path().join(OFFSETS_FILE), "1 2 3 4\n").unwrap();
         check_version(kept.path()).unwrap();
-        fs::write(kept.path().join(MARKS), "version 2\n").unwrap();
+        fs::write(kept.path().join(OFFSETS_FILE), "version 2\n").unwrap();
         let error = check_version(kept.path()).unwrap_err().to_string();
         assert!(error.contains("followed' have version 2"), "{error}");
     }

@@ -22,7 +22,7 @@ pub struct Queue {
     bytes: AtomicUsize,
     dropped: AtomicU64,
     /// Lines that were dropped, of which the log does not tell yet.
-    untold: AtomicU64,
+    unreported: AtomicU64,
     /// How often the writer has written all that waited.
     rounds: watch::Sender<u64>,
     /// Whether somebody puts lines in.
@@ -38,7 +38,7 @@ impl Default for Queue {
             receiver: Mutex::new(receiver),
             bytes: AtomicUsize::new(0),
             dropped: AtomicU64::new(0),
-            untold: AtomicU64::new(0),
+            unreported: AtomicU64::new(0),
             rounds: watch::Sender::new(0),
             is_fed: AtomicBool::new(false),
             writer: Mutex::new(None),
@@ -48,7 +48,7 @@ impl Default for Queue {
 
 impl Queue {
     /// Returns the queue of this process: as it has one subscriber for all that it says, it has one of these.
-    pub fn of_process() -> Arc<Self> {
+    pub fn global() -> Arc<Self> {
         static QUEUE: LazyLock<Arc<Queue>> = LazyLock::new(Arc::default);
         Arc::clone(&QUEUE)
     }
@@ -86,7 +86,7 @@ impl Queue {
     /// Counts lines that are lost.
     pub(crate) fn drop_lines(&self, lines: u64) {
         self.dropped.fetch_add(lines, Ordering::Relaxed);
-        self.untold.fetch_add(lines, Ordering::Relaxed);
+        self.unreported.fetch_add(lines, Ordering::Relaxed);
     }
 
     /// Returns how many lines were lost since the process began.
@@ -134,7 +134,7 @@ impl Queue {
     }
 
     /// Makes the current thread the one that writes; `None` where there is one.
-    pub fn writer(&self) -> Option<Waiting<'_>> {
+    pub fn writer(&self) -> Option<QueueReceiver<'_>> {
         let receiver = match self.receiver.try_lock() {
             Ok(receiver) => receiver,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
@@ -143,18 +143,18 @@ impl Queue {
         if let Ok(mut writer) = self.writer.lock() {
             *writer = Some(std::thread::current());
         }
-        Some(Waiting { queue: self, receiver })
+        Some(QueueReceiver { queue: self, receiver })
     }
 }
 
 /// The writer's side of a queue.
 #[derive(Debug)]
-pub struct Waiting<'a> {
+pub struct QueueReceiver<'a> {
     queue: &'a Queue,
     receiver: MutexGuard<'a, mpsc::Receiver<Record>>,
 }
 
-impl Waiting<'_> {
+impl QueueReceiver<'_> {
     /// Returns the next line, if there is one.
     pub(crate) fn next(&self) -> Option<Record> {
         let record = self.receiver.try_recv().ok()?;
@@ -169,7 +169,7 @@ impl Waiting<'_> {
 
     /// Returns how many lines were lost since it was asked last.
     pub(crate) fn dropped(&self) -> u64 {
-        self.queue.untold.swap(0, Ordering::Relaxed)
+        self.queue.unreported.swap(0, Ordering::Relaxed)
     }
 }
 
@@ -191,5 +191,13 @@ mod tests {
         assert!(taken > 200 && dropped > 100 && taken + dropped == 400, "{taken} {dropped}");
         queue.offer(record);
         assert!(waiting.next().is_some() && waiting.dropped() == 0);
+    }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Queue {
+    pub fn of_process() -> Arc<Self> {
+        Self::global()
     }
 }

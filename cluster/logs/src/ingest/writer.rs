@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use super::background::Background;
-use super::queue::{Queue, Waiting};
+use super::queue::{Queue, QueueReceiver};
 use crate::record::{Level, Record, Text};
 use crate::storage::block::Builder;
 use crate::storage::journal::{BLOCK_BYTES, Journal};
@@ -35,11 +35,11 @@ impl Writer {
         if !queue.is_fed() {
             return Ok(Self(None));
         }
-        let write = move |is_over: &AtomicBool| {
+        let write = move |should_stop: &AtomicBool| {
             if let Some(waiting) = queue.writer() {
                 let lines = Builder::new(node);
                 Writing { queue: &queue, journal: &journal, lines, now_us, is_failing: false }
-                    .run(&waiting, is_over);
+                    .run(&waiting, should_stop);
             }
         };
         Background::start("logs", write).map(|thread| Self(Some(thread)))
@@ -56,17 +56,17 @@ struct Writing<'a> {
 }
 
 impl Writing<'_> {
-    fn run(mut self, waiting: &Waiting<'_>, is_over: &AtomicBool) {
+    fn run(mut self, waiting: &QueueReceiver<'_>, should_stop: &AtomicBool) {
         let mut synced = Instant::now();
         loop {
-            let is_last = is_over.load(Ordering::Acquire);
+            let is_last = should_stop.load(Ordering::Acquire);
             while let Some(record) = waiting.next() {
                 self.lines.push((&record).into());
                 if self.lines.bytes() >= BLOCK_BYTES {
                     self.write();
                 }
             }
-            self.tell_of_dropped(waiting.dropped());
+            self.report_dropped(waiting.dropped());
             self.write();
             waiting.end_round();
             if is_last || synced.elapsed() >= SYNC_INTERVAL {
@@ -81,7 +81,7 @@ impl Writing<'_> {
         }
     }
 
-    fn tell_of_dropped(&mut self, lines: u64) {
+    fn report_dropped(&mut self, lines: u64) {
         if lines > 0 {
             let mut text = Text::new(format_args!("lines were lost"));
             text.add("lines", format_args!("{lines}"));
@@ -104,7 +104,7 @@ impl Writing<'_> {
         if self.journal.is_full(now_us) {
             let completed = self.journal.complete(now_us);
             if completed.is_err() {
-                self.queue.drop_lines(self.journal.give_up());
+                self.queue.drop_lines(self.journal.discard_open());
             }
             self.check(completed);
         }

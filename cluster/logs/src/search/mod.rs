@@ -15,7 +15,7 @@ use self::query::Query;
 use crate::record::Record;
 use crate::storage::block::{Block, Line};
 use crate::storage::part::Part;
-use crate::storage::segment::Stored;
+use crate::storage::segment::BlockEntry;
 
 /// Lines that may wait for older ones. Where more overlap in time, they are in order piece by piece.
 const WAITING_LINES_MAX: usize = 1 << 20;
@@ -99,8 +99,8 @@ impl Search {
         for segment in parts.iter().rev().filter_map(|part| part.open().ok()) {
             for stored in segment.blocks.iter().rev() {
                 let may_matter = match matches {
-                    0 => query.selection.may_take(&stored.stats, stored.grams.as_ref()),
-                    _ => query.may_match(&stored.stats, stored.grams.as_ref()),
+                    0 => query.selection.may_take(&stored.stats, stored.ngrams.as_ref()),
+                    _ => query.may_match(&stored.stats, stored.ngrams.as_ref()),
                 };
                 let block = if may_matter { segment.block(stored).ok().flatten() } else { None };
                 let Some(block) = block else { continue };
@@ -133,11 +133,11 @@ impl Search {
             return self.run_by_time(parts, cores, take);
         }
         if parts.len() == 1 || self.query.has_context() {
-            return parts.iter().try_for_each(|part| take(self.look_into(part)));
+            return parts.iter().try_for_each(|part| take(self.search_part(part)));
         }
         // What is found is held until it is its turn.
         for some in parts.chunks(if self.counts { parts.len().max(1) } else { cores }) {
-            let (outcomes, next) = self.look_into_all(some, cores.min(some.len()));
+            let (outcomes, next) = self.search_parts(some, cores.min(some.len()));
             self.next = next;
             outcomes.into_iter().try_for_each(&mut take)?;
         }
@@ -158,7 +158,7 @@ impl Search {
         let mut waiting = Vec::new();
         for (index, some) in parts.chunks(cores).enumerate() {
             let mut outcome = Outcome::default();
-            for one in self.look_into_all(some, some.len()).0 {
+            for one in self.search_parts(some, some.len()).0 {
                 waiting.extend(one.found);
                 outcome.damages.extend(one.damages);
             }
@@ -187,14 +187,14 @@ impl Search {
     }
 
     /// Searches parts on some threads, and returns what comes of each, and the next line.
-    fn look_into_all(&self, parts: &[Part], threads: usize) -> (Vec<Outcome>, u64) {
+    fn search_parts(&self, parts: &[Part], threads: usize) -> (Vec<Outcome>, u64) {
         let taken = AtomicUsize::new(0);
         let look = || {
             let (mut own, mut outcomes) = (self.clone(), Vec::new());
             loop {
                 let index = taken.fetch_add(1, Ordering::Relaxed);
                 let Some(part) = parts.get(index) else { return (outcomes, own.next) };
-                outcomes.push((index, own.look_into(part)));
+                outcomes.push((index, own.search_part(part)));
             }
         };
         let looked: Vec<_> = thread::scope(|scope| {
@@ -211,7 +211,7 @@ impl Search {
         (outcomes.into_iter().map(|(_, outcome)| outcome).collect(), next)
     }
 
-    fn look_into(&mut self, part: &Part) -> Outcome {
+    fn search_part(&mut self, part: &Part) -> Outcome {
         let mut outcome = Outcome::default();
         let segment = match part.open() {
             Ok(segment) => segment,
@@ -228,7 +228,7 @@ impl Search {
             if stored.stats.end() > self.next && self.needs(stored) {
                 match segment.block(stored) {
                     Ok(Some(block)) if self.counts => outcome.count += self.query.count(&block),
-                    Ok(Some(block)) => self.look_at(&block, &mut outcome.found),
+                    Ok(Some(block)) => self.search_block(&block, &mut outcome.found),
                     Ok(None) => {
                         let lines = stored.stats.count;
                         let trouble = format!("{lines} lines of {} are damaged", part.name());
@@ -250,15 +250,15 @@ impl Search {
     }
 
     /// Tells whether a block has to be read.
-    fn needs(&self, stored: &Stored) -> bool {
-        let (stats, grams) = (&stored.stats, stored.grams.as_ref());
+    fn needs(&self, stored: &BlockEntry) -> bool {
+        let (stats, ngrams) = (&stored.stats, stored.ngrams.as_ref());
         if self.query.has_context() && !self.counts {
-            return self.query.selection.may_take(stats, grams);
+            return self.query.selection.may_take(stats, ngrams);
         }
-        self.query.may_match(stats, grams)
+        self.query.may_match(stats, ngrams)
     }
 
-    fn look_at(&mut self, block: &Block, found: &mut Vec<Found>) {
+    fn search_block(&mut self, block: &Block, found: &mut Vec<Found>) {
         let query = Arc::clone(&self.query);
         if !query.has_context() {
             let lines = query.lines(block).filter(|(line, is_match)| {

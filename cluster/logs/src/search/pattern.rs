@@ -8,17 +8,17 @@ use regex_automata::meta::{self, Regex};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Look, Repetition};
 
-use super::prefilter::{Held, Sieve, line_after};
+use super::prefilter::{Candidate, Prefilter, line_after};
 use crate::storage::block::END;
-use crate::storage::ngrams::Grams;
+use crate::storage::ngrams::NgramFilter;
 
 /// A regular expression that is looked for in lines. It means the same as if each line were all that there
 /// is, and it is never found across two of them, so that a block's text need not be cut into lines first.
 #[derive(Debug, Clone)]
 pub(crate) struct Pattern {
     regex: Regex,
-    sieve: Option<Sieve>,
-    needs: Needs,
+    prefilter: Option<Prefilter>,
+    needs: RequiredLiterals,
 }
 
 /// What is wrong with a regular expression.
@@ -67,23 +67,23 @@ impl Pattern {
             let what = error.size_limit().map_or_else(|| error.to_string(), too_large);
             BadPattern { what, at: None }
         })?;
-        let sieve = if regex.is_accelerated() { None } else { Sieve::of(&in_line) };
-        Ok(Self { regex, sieve, needs: Needs::of(&in_line) })
+        let prefilter = if regex.is_accelerated() { None } else { Prefilter::of(&in_line) };
+        Ok(Self { regex, prefilter, needs: RequiredLiterals::of(&in_line) })
     }
 
     /// Finds the lines of a block's text that have it, and returns the places of their ends.
     pub(crate) fn ends(&self, text: &[u8]) -> Vec<usize> {
-        let Some(sieve) = &self.sieve else {
+        let Some(prefilter) = &self.prefilter else {
             let next = |from| self.find(text, from).map(|at| line_after(text, at) - 1);
             return std::iter::successors(next(0), |end| next(end + 1)).collect();
         };
-        let is_found = |Held { end, is_sure }: &Held| {
+        let is_found = |Candidate { end, is_sure }: &Candidate| {
             *is_sure || {
                 let start = memrchr(END, &text[..*end]).map_or(0, |before| before + 1);
                 self.regex.is_match(&text[start..*end])
             }
         };
-        sieve.sift(text).into_iter().filter(is_found).map(|held| held.end).collect()
+        prefilter.candidates(text).into_iter().filter(is_found).map(|held| held.end).collect()
     }
 
     /// Returns the end of the first match that does not begin before a place. It tells the line as well as the start,
@@ -95,14 +95,14 @@ impl Pattern {
     }
 
     /// Tells whether a block may have it.
-    pub(crate) fn may_be_in(&self, grams: &Grams) -> bool {
-        self.needs.are_in(grams)
+    pub(crate) fn may_be_in(&self, ngrams: &NgramFilter) -> bool {
+        self.needs.are_in(ngrams)
     }
 }
 
 /// Tells whether a block may have a text.
-pub(crate) fn may_have(grams: &Grams, text: &str) -> bool {
-    grams.may_have(text.to_ascii_lowercase().as_bytes())
+pub(crate) fn may_have(ngrams: &NgramFilter, text: &str) -> bool {
+    ngrams.may_have(text.to_ascii_lowercase().as_bytes())
 }
 
 /// Makes an expression that sees ends of lines as those of the text, and never passes one.
@@ -139,14 +139,14 @@ fn within_line(hir: &Hir) -> Hir {
 
 /// What a text must have where an expression is found in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Needs {
+enum RequiredLiterals {
     /// This run of bytes, in lower case.
     Run(Vec<u8>),
-    All(Vec<Needs>),
-    One(Vec<Needs>),
+    All(Vec<RequiredLiterals>),
+    One(Vec<RequiredLiterals>),
 }
 
-impl Needs {
+impl RequiredLiterals {
     const NOTHING: Self = Self::All(Vec::new());
 
     fn of(hir: &Hir) -> Self {
@@ -186,11 +186,11 @@ impl Needs {
         Self::All(needs)
     }
 
-    fn are_in(&self, grams: &Grams) -> bool {
+    fn are_in(&self, ngrams: &NgramFilter) -> bool {
         match self {
-            Self::Run(run) => grams.may_have(run),
-            Self::All(needs) => needs.iter().all(|need| need.are_in(grams)),
-            Self::One(needs) => needs.iter().any(|need| need.are_in(grams)),
+            Self::Run(run) => ngrams.may_have(run),
+            Self::All(needs) => needs.iter().all(|need| need.are_in(ngrams)),
+            Self::One(needs) => needs.iter().any(|need| need.are_in(ngrams)),
         }
     }
 }
@@ -239,9 +239,9 @@ mod tests {
 
     #[test]
     fn blocks_without_its_words_need_not_be_read() {
-        let grams = Grams::of(b"a checkpoint FAILED job_id=flights\0");
+        let ngrams = NgramFilter::of(b"a checkpoint FAILED job_id=flights\0");
         let may = |pattern: &str, ignores_case| {
-            Pattern::new(pattern, ignores_case).unwrap().may_be_in(&grams)
+            Pattern::new(pattern, ignores_case).unwrap().may_be_in(&ngrams)
         };
         for pattern in
             ["failed", "point failed", "x|failed", "(failed)+ .*light", "xyzz?z?", "(xyzzy)*"]
@@ -255,7 +255,7 @@ mod tests {
         }
         // The sign of Kelvin is a k, too, where case does not matter.
         let kelvin = Pattern::new("checking", true).unwrap();
-        assert!(kelvin.may_be_in(&Grams::of("chec\u{212a}ing".as_bytes())));
+        assert!(kelvin.may_be_in(&NgramFilter::of("chec\u{212a}ing".as_bytes())));
     }
 
     proptest::proptest! {
@@ -266,9 +266,9 @@ mod tests {
         ) {
             let mut parser = ParserBuilder::new();
             let parsed = parser.multi_line(true).line_terminator(END).build().parse(&pattern);
-            let sieve = Sieve::of(&within_line(&parsed.unwrap())).unwrap();
-            let plain = Pattern { sieve: None, ..Pattern::new(&pattern, false).unwrap() };
-            let sifting = Pattern { sieve: Some(sieve), ..plain.clone() };
+            let prefilter = Prefilter::of(&within_line(&parsed.unwrap())).unwrap();
+            let plain = Pattern { prefilter: None, ..Pattern::new(&pattern, false).unwrap() };
+            let sifting = Pattern { prefilter: Some(prefilter), ..plain.clone() };
             proptest::prop_assert_eq!(sifting.ends(text.as_bytes()), plain.ends(text.as_bytes()));
         }
     }

@@ -22,24 +22,24 @@ type State = u8;
 const START: State = 0;
 /// Within a line that has a match, and within one that is not ASCII.
 const MATCHING: State = 252;
-const DOUBTING: State = 253;
+const NON_ASCII: State = 253;
 /// At the end of such lines; otherwise as [`START`].
 const MATCHED: State = 254;
-const DOUBTED: State = 255;
+const NON_ASCII_LINE: State = 255;
 
 /// The next state, by state and byte.
 #[derive(Debug, Clone)]
-pub(crate) struct Sieve(Box<[[State; 256]; 256]>);
+pub(crate) struct Prefilter(Box<[[State; 256]; 256]>);
 
 /// A line that a sieve holds back.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Held {
+pub(crate) struct Candidate {
     /// The place of its [`END`].
     pub(crate) end: usize,
     pub(crate) is_sure: bool,
 }
 
-impl Sieve {
+impl Prefilter {
     /// Makes the sieve of an expression that never passes an [`END`]; `None` where it takes too many states.
     pub(crate) fn of(hir: &Hir) -> Option<Self> {
         let automaton = automaton(hir)?;
@@ -47,7 +47,7 @@ impl Sieve {
         let mut states = vec![automaton.start_state_forward(cache, &Input::new("")).ok()?];
         let mut table = Vec::new();
         while let Some(&state) = states.get(table.len()) {
-            let mut row = [DOUBTING; 256];
+            let mut row = [NON_ASCII; 256];
             for byte in (0..128).filter(|byte| *byte != END) {
                 let next = automaton.next_state(cache, state, byte).ok()?;
                 row[usize::from(byte)] =
@@ -58,7 +58,7 @@ impl Sieve {
             table.push(row);
         }
         table.resize(256, table[usize::from(START)]);
-        for (within, at_end) in [(MATCHING, MATCHED), (DOUBTING, DOUBTED)] {
+        for (within, at_end) in [(MATCHING, MATCHED), (NON_ASCII, NON_ASCII_LINE)] {
             table[usize::from(within)] =
                 array::from_fn(|byte| if byte == usize::from(END) { at_end } else { within });
         }
@@ -66,7 +66,7 @@ impl Sieve {
     }
 
     /// Returns the lines of a block's text that may have a match, in their order.
-    pub(crate) fn sift(&self, text: &[u8]) -> Vec<Held> {
+    pub(crate) fn candidates(&self, text: &[u8]) -> Vec<Candidate> {
         let starts: [usize; LANES + 1] = array::from_fn(|lane| match lane * text.len() / LANES {
             0 => 0,
             near => line_after(text, near),
@@ -97,8 +97,8 @@ impl Sieve {
 }
 
 #[cold]
-fn hold(held: &mut Vec<Held>, end: usize, state: State) {
-    held.push(Held { end, is_sure: state == MATCHED });
+fn hold(held: &mut Vec<Candidate>, end: usize, state: State) {
+    held.push(Candidate { end, is_sure: state == MATCHED });
 }
 
 /// Returns where the line begins that follows the one with this place.

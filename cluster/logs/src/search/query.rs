@@ -3,7 +3,7 @@
 use super::pattern::{Pattern, may_have};
 use crate::record::Level;
 use crate::storage::block::{Block, Line, Stats};
-use crate::storage::ngrams::Grams;
+use crate::storage::ngrams::NgramFilter;
 
 /// What joins the names of a task's operators in the field `operator`.
 pub const OPERATOR_SEPARATOR: char = '+';
@@ -33,13 +33,13 @@ impl Default for Selection {
 
 impl Selection {
     /// Tells whether a block may have such lines.
-    pub(crate) fn may_take(&self, stats: &Stats, grams: Option<&Grams>) -> bool {
+    pub(crate) fn may_take(&self, stats: &Stats, ngrams: Option<&NgramFilter>) -> bool {
         let levels = (2 << self.level as u8) - 1;
         let mut fields = self.job.iter().chain(&self.operator);
         stats.levels & levels != 0
             && stats.latest_us >= self.since_us
             && stats.earliest_us < self.until_us
-            && grams.is_none_or(|grams| fields.all(|value| may_have(grams, value)))
+            && ngrams.is_none_or(|ngrams| fields.all(|value| may_have(ngrams, value)))
     }
 
     /// Tells whether all lines of a block are such.
@@ -83,10 +83,10 @@ impl Query {
     }
 
     /// Tells whether a block may have matches.
-    pub(crate) fn may_match(&self, stats: &Stats, grams: Option<&Grams>) -> bool {
+    pub(crate) fn may_match(&self, stats: &Stats, ngrams: Option<&NgramFilter>) -> bool {
         let needed = self.pattern.as_ref().filter(|_| !self.is_inverted);
-        let has_pattern = |grams| needed.is_none_or(|pattern| pattern.may_be_in(grams));
-        self.selection.may_take(stats, grams) && grams.is_none_or(has_pattern)
+        let has_pattern = |ngrams| needed.is_none_or(|pattern| pattern.may_be_in(ngrams));
+        self.selection.may_take(stats, ngrams) && ngrams.is_none_or(has_pattern)
     }
 
     /// Returns the lines of a block that are selected, and whether each matches. None, where it is known without

@@ -14,7 +14,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use rainstorm_base::disk::write_atomically;
 use uuid::Uuid;
 
-use super::journal::{ANY_AFTER, Config, Journal};
+use super::journal::{Config, Journal, SEGMENT_AGE_MAX};
 use super::segment::Segment;
 
 /// The directory in the cluster's files: `/_logs/2001-02-03/worker-1/040506.789012-UUID.log`. No table has files in
@@ -65,7 +65,7 @@ impl Archived {
     /// Tells whether it may have lines from a time on. Those that were imported are older than it by any time.
     pub(crate) fn may_have(&self, since_us: i64) -> bool {
         // Clocks are set, too.
-        let longest = 2 * ANY_AFTER.as_micros() as i64;
+        let longest = 2 * SEGMENT_AGE_MAX.as_micros() as i64;
         (self.first as i64).saturating_add(longest) >= since_us
     }
 
@@ -89,7 +89,7 @@ pub(crate) async fn archived(files: &dyn ObjectStore) -> object_store::Result<Ve
 
 /// Puts what a node logs into the cluster's files.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct Archiver {
     journal: Arc<Journal>,
     files: Arc<dyn ObjectStore>,
     node: Uuid,
@@ -101,7 +101,7 @@ pub struct Keeper {
     added_bytes: u64,
 }
 
-impl Keeper {
+impl Archiver {
     /// Goes on where the node has been.
     pub fn new(journal: Arc<Journal>, files: Arc<dyn ObjectStore>, node: Uuid) -> Self {
         // Without a mark all are written once more.
@@ -115,7 +115,7 @@ impl Keeper {
     ///
     /// # Errors
     /// Where files cannot be read or written. The next call goes on.
-    pub async fn keep(&mut self) -> object_store::Result<()> {
+    pub async fn upload(&mut self) -> object_store::Result<()> {
         for (first, path) in self.journal.complete_from(self.complete) {
             match tokio::fs::read(&path).await {
                 Ok(bytes) => {
@@ -157,7 +157,7 @@ impl Keeper {
     }
 
     /// Tells whether an eighth of what may be kept has been added since it last said so.
-    pub fn has_added_much(&mut self) -> bool {
+    pub fn needs_cleanup(&mut self) -> bool {
         let is_much = self.added_bytes > self.journal.config().kept_bytes / 8;
         if is_much {
             self.added_bytes = 0;
@@ -234,36 +234,47 @@ mod tests {
         let journal = Arc::new(Journal::open(directory.path(), Config::default(), 0).unwrap());
         let files: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let uuid = Uuid::from_u128(7);
-        let keeper = || Keeper::new(Arc::clone(&journal), Arc::clone(&files), uuid);
-        let mut first = keeper();
+        let archiver = || Archiver::new(Arc::clone(&journal), Arc::clone(&files), uuid);
+        let mut first = archiver();
         say(&journal, "a", START_US);
-        first.keep().await.unwrap();
+        first.upload().await.unwrap();
         assert_eq!(lines(&*files).await, "a");
         say(&journal, "b", START_US);
-        first.keep().await.unwrap();
+        first.upload().await.unwrap();
         journal.complete(START_US).unwrap();
         say(&journal, "c", START_US + 9);
-        first.keep().await.unwrap();
+        first.upload().await.unwrap();
         say(&journal, "d", START_US + 10);
         journal.complete(START_US).unwrap();
-        keeper().keep().await.unwrap();
+        archiver().upload().await.unwrap();
         assert_eq!(lines(&*files).await, "a b c d");
         let segments = archived(&*files).await.unwrap();
         let path =
             "_logs/2001-02-03/worker-1/040506.000007-00000000-0000-0000-0000-000000000007.log";
         assert_eq!((segments.len(), segments[0].path.as_ref()), (2, path));
         assert!(segments[0].is_of("worker-1") && !segments[0].is_of("worker-2"));
-        let (since, hour) = (START_US, ANY_AFTER.as_micros() as i64);
+        let (since, hour) = (START_US, SEGMENT_AGE_MAX.as_micros() as i64);
         assert!(segments[0].may_have(since + hour));
         assert!(!segments[0].may_have(since + 3 * hour));
 
         let config = Config { kept_time: Duration::from_hours(10), ..Config::default() };
-        keeper().remove_old(config, START_US + 11 * hour).await.unwrap();
+        archiver().remove_old(config, START_US + 11 * hour).await.unwrap();
         assert_eq!(lines(&*files).await, "a b c d");
         let few = Config { kept_bytes: segments[1].bytes, ..config };
-        keeper().remove_old(few, START_US).await.unwrap();
+        archiver().remove_old(few, START_US).await.unwrap();
         assert_eq!(lines(&*files).await, "c d");
-        keeper().remove_old(config, START_US + 13 * hour).await.unwrap();
+        archiver().remove_old(config, START_US + 13 * hour).await.unwrap();
         assert_eq!(lines(&*files).await, "");
+    }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Archiver {
+    pub async fn keep(&mut self) -> object_store::Result<()> {
+        Self::upload(self).await
+    }
+    pub fn has_added_much(&mut self) -> bool {
+        Self::needs_cleanup(self)
     }
 }

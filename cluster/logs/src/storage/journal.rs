@@ -47,9 +47,9 @@ impl Default for Config {
 }
 
 /// After this time few lines are enough for a segment.
-const SMALL_AFTER: Duration = Duration::from_secs(30);
+const SMALL_SEGMENT_AGE: Duration = Duration::from_secs(30);
 /// After this time any are.
-pub(crate) const ANY_AFTER: Duration = Duration::from_hours(1);
+pub(crate) const SEGMENT_AGE_MAX: Duration = Duration::from_hours(1);
 
 /// A node's log, which one thread writes and many read.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ struct State {
 
 impl State {
     /// Goes on with the segment that an earlier process had open.
-    fn take_up(&mut self, first: u64, path: &Path, segment: &Segment) -> io::Result<()> {
+    fn resume_open(&mut self, first: u64, path: &Path, segment: &Segment) -> io::Result<()> {
         let length = fs::metadata(path)?.len();
         if segment.damaged_bytes > segment.torn_bytes {
             // It stays as it is, so that each search tells of it.
@@ -125,7 +125,7 @@ fn list(directory: &Path) -> io::Result<BTreeMap<u64, (PathBuf, bool)>> {
 
 /// A log that nobody writes.
 #[derive(Debug)]
-pub struct AtRest {
+pub struct OfflineLog {
     /// The node's last name.
     pub node: Arc<str>,
     /// The number of the first line.
@@ -133,7 +133,7 @@ pub struct AtRest {
     pub(crate) parts: Vec<Part>,
 }
 
-impl AtRest {
+impl OfflineLog {
     /// Opens the log in a directory.
     ///
     /// # Errors
@@ -180,7 +180,7 @@ impl Journal {
             };
             end = segment.blocks.last().map_or(first, |last| last.stats.end());
             if !is_complete {
-                state.take_up(first, &path, &segment)?;
+                state.resume_open(first, &path, &segment)?;
             }
         }
         end = end.max(u64::try_from(now_us).unwrap_or(0));
@@ -310,8 +310,8 @@ impl Journal {
         let bytes = state.open.iter().map(|block| block.text().len()).sum::<usize>();
         let age = Duration::from_micros((now_us as u64).saturating_sub(first.stats.first));
         bytes >= self.config.segment_bytes
-            || (age >= SMALL_AFTER && bytes >= self.config.small_segment_bytes)
-            || age >= ANY_AFTER
+            || (age >= SMALL_SEGMENT_AGE && bytes >= self.config.small_segment_bytes)
+            || age >= SEGMENT_AGE_MAX
     }
 
     /// Completes the open segment, and removes those that are too old or too many. Where the disk is full, the
@@ -340,7 +340,7 @@ impl Journal {
     }
 
     /// Gives up the lines of the open segment, and returns how many those are.
-    pub(crate) fn give_up(&self) -> u64 {
+    pub(crate) fn discard_open(&self) -> u64 {
         let first = self.first_open();
         let mut state = self.state();
         state.file = None;
@@ -472,7 +472,7 @@ mod tests {
         say(&journal, "a", START_US);
         say(&journal, "b", START_US + 9);
         drop(journal);
-        assert_eq!(found(&AtRest::open(here).unwrap().parts).0, "a b");
+        assert_eq!(found(&OfflineLog::open(here).unwrap().parts).0, "a b");
         // It was killed while it wrote a third line.
         let path = here.join(file_name(START_US as u64, false));
         let mut file = OpenOptions::new().append(true).open(&path).unwrap();
@@ -480,7 +480,7 @@ mod tests {
         let journal = open(here);
         say(&journal, "c", START_US + 20);
         assert_eq!(found(&journal.parts(0)), ("a b c".to_owned(), Vec::new()));
-        assert_eq!(found(&AtRest::open(here).unwrap().parts), ("a b c".to_owned(), Vec::new()));
+        assert_eq!(found(&OfflineLog::open(here).unwrap().parts), ("a b c".to_owned(), Vec::new()));
         journal.complete(START_US + 30).unwrap();
         say(&journal, "d", START_US - 5);
         drop(journal);
@@ -519,9 +519,9 @@ mod tests {
         assert!(!journal.is_full(START_US));
         say(&journal, "a", START_US);
         let after = |time: Duration| journal.is_full(START_US + time.as_micros() as i64);
-        assert!(!after(SMALL_AFTER) && after(ANY_AFTER));
+        assert!(!after(SMALL_SEGMENT_AGE) && after(SEGMENT_AGE_MAX));
         say(&journal, "ten letters", START_US);
-        assert!(!after(SMALL_AFTER / 2) && after(SMALL_AFTER));
+        assert!(!after(SMALL_SEGMENT_AGE / 2) && after(SMALL_SEGMENT_AGE));
         say(&journal, &"a".repeat(100), START_US);
         assert!(after(Duration::ZERO));
     }

@@ -12,12 +12,12 @@ const BITS_LOG2_MIN: u32 = 9;
 
 /// The set of all grams of a text, whatever their case. It may claim to have others, too.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Grams {
+pub(crate) struct NgramFilter {
     /// A power of two of them.
     words: Vec<u64>,
 }
 
-impl Grams {
+impl NgramFilter {
     /// Takes in a text.
     pub(crate) fn of(text: &[u8]) -> Self {
         let mut words = vec![0; 1 << (BITS_LOG2_MAX - 6)];
@@ -25,9 +25,9 @@ impl Grams {
             let bit = hash >> (u32::BITS - BITS_LOG2_MAX);
             words[bit as usize / 64] |= 1 << (bit % 64);
         }
-        let mut grams = Self { words };
-        grams.fold();
-        grams
+        let mut ngrams = Self { words };
+        ngrams.fold();
+        ngrams
     }
 
     /// Halves the set while fewer than a quarter of its bits are used: bits beside each other are joined.
@@ -108,20 +108,20 @@ mod tests {
     fn a_set_has_all_of_its_text_and_little_else() {
         let words: Vec<_> = (0..20_000_u64).map(|n| format!("Order {}", n * 7919)).collect();
         let text = words.join(" ");
-        let grams = Grams::of(text.as_bytes());
+        let ngrams = NgramFilter::of(text.as_bytes());
         let lower = text.to_ascii_lowercase();
-        assert!(lower.as_bytes().windows(11).all(|part| grams.may_have(part)));
+        assert!(lower.as_bytes().windows(11).all(|part| ngrams.may_have(part)));
         let others =
-            (0..10_000_u64).filter(|n| grams.may_have((n * 7_919_001).to_string().as_bytes()));
+            (0..10_000_u64).filter(|n| ngrams.may_have((n * 7_919_001).to_string().as_bytes()));
         assert!(others.count() < 500);
-        assert!(!grams.may_have(b"ordinary") && grams.may_have(b"zzz"));
-        assert_eq!(Grams::from_bytes(&grams.to_bytes()), Some(grams));
-        assert_eq!(Grams::from_bytes(&[0; 24]), None);
+        assert!(!ngrams.may_have(b"ordinary") && ngrams.may_have(b"zzz"));
+        assert_eq!(NgramFilter::from_bytes(&ngrams.to_bytes()), Some(ngrams));
+        assert_eq!(NgramFilter::from_bytes(&[0; 24]), None);
     }
 
     #[test]
     fn a_short_text_has_a_small_set() {
-        assert_eq!(Grams::of(b"").to_bytes().len(), 64);
-        assert!(Grams::of("the same again ".repeat(1000).as_bytes()).to_bytes().len() <= 64);
+        assert_eq!(NgramFilter::of(b"").to_bytes().len(), 64);
+        assert!(NgramFilter::of("the same again ".repeat(1000).as_bytes()).to_bytes().len() <= 64);
     }
 }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use rainstorm_base::format::Format;
 
 use super::block::{Block, Stats};
-use super::ngrams::Grams;
+use super::ngrams::NgramFilter;
 use crate::varint::{Reader, put, put_bytes};
 
 const FORMAT: Format = Format::new("log", 1);
@@ -44,7 +44,7 @@ pub(crate) fn encode(blocks: &[Block]) -> io::Result<Vec<u8>> {
         put(&mut index, start as u64);
         put(&mut index, (bytes.len() - start) as u64);
         block.stats.write(&mut index);
-        put_bytes(&mut index, &Grams::of(block.text()).to_bytes());
+        put_bytes(&mut index, &NgramFilter::of(block.text()).to_bytes());
     }
     let at = bytes.len() as u64;
     push_frame(&mut bytes, INDEX, &index);
@@ -127,7 +127,7 @@ impl Source {
 #[derive(Debug)]
 pub(crate) struct Segment {
     source: Source,
-    pub(crate) blocks: Vec<Stored>,
+    pub(crate) blocks: Vec<BlockEntry>,
     /// Bytes that belong to no block that is whole.
     pub(crate) damaged_bytes: u64,
     /// Those of them that are a last frame which was not written to its end.
@@ -136,10 +136,10 @@ pub(crate) struct Segment {
 
 /// A block that need not have been read.
 #[derive(Debug)]
-pub(crate) struct Stored {
+pub(crate) struct BlockEntry {
     pub(crate) stats: Stats,
     /// What its text consists of, where that is known.
-    pub(crate) grams: Option<Grams>,
+    pub(crate) ngrams: Option<NgramFilter>,
     place: Place,
 }
 
@@ -165,7 +165,7 @@ impl Segment {
 
     /// Makes one of a block that is in none yet.
     pub(crate) fn of_block(block: Arc<Block>) -> Self {
-        let stored = Stored { stats: block.stats, grams: None, place: Place::Here(block) };
+        let stored = BlockEntry { stats: block.stats, ngrams: None, place: Place::Here(block) };
         Self { source: Source::Nowhere, blocks: vec![stored], damaged_bytes: 0, torn_bytes: 0 }
     }
 
@@ -181,7 +181,7 @@ impl Segment {
     }
 
     /// Reads the index of a segment that is complete and undamaged there.
-    fn by_index(source: &Source, length: u64) -> io::Result<Option<Vec<Stored>>> {
+    fn by_index(source: &Source, length: u64) -> io::Result<Option<Vec<BlockEntry>>> {
         let Some(end) = length.checked_sub(END_BYTES as u64) else { return Ok(None) };
         let last = source.read(end..length)?;
         let Some(start) = last.strip_suffix(END).and_then(|at| at.try_into().ok()) else {
@@ -209,7 +209,7 @@ impl Segment {
                 && let Some(stats) = payload.get(1..).and_then(|it| Stats::read(&mut Reader(it)))
             {
                 let place = at as u64..(at + FRAME_HEAD + payload.len()) as u64;
-                blocks.push(Stored { stats, grams: None, place: Place::At(place) });
+                blocks.push(BlockEntry { stats, ngrams: None, place: Place::At(place) });
                 Some(payload.len())
             } else {
                 // What follows an index ends the segment.
@@ -237,7 +237,7 @@ impl Segment {
     }
 
     /// Reads a block; `None` where it is damaged.
-    pub(crate) fn block(&self, stored: &Stored) -> io::Result<Option<Arc<Block>>> {
+    pub(crate) fn block(&self, stored: &BlockEntry) -> io::Result<Option<Arc<Block>>> {
         match &stored.place {
             Place::Here(block) => Ok(Some(Arc::clone(block))),
             Place::At(place) => {
@@ -248,15 +248,15 @@ impl Segment {
     }
 }
 
-fn read_index(index: &[u8], end: u64) -> Option<Vec<Stored>> {
+fn read_index(index: &[u8], end: u64) -> Option<Vec<BlockEntry>> {
     let mut index = Reader(index);
     let mut blocks = Vec::new();
     while !index.0.is_empty() {
         let (start, length) = (index.number()?, index.number()?);
         let place = start..start.checked_add(length).filter(|place| *place <= end)?;
         let stats = Stats::read(&mut index)?;
-        let grams = Some(Grams::from_bytes(index.bytes()?)?);
-        blocks.push(Stored { stats, grams, place: Place::At(place) });
+        let ngrams = Some(NgramFilter::from_bytes(index.bytes()?)?);
+        blocks.push(BlockEntry { stats, ngrams, place: Place::At(place) });
     }
     Some(blocks)
 }

@@ -22,9 +22,9 @@ const TEXT_MAX: usize = 64;
 
 /// Why a packet is of no use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unusable {
+pub(crate) enum BadPacket {
     /// It is none, or a damaged one.
-    Garbage,
+    Malformed,
     /// It is of another cluster.
     Foreign,
 }
@@ -57,12 +57,12 @@ pub(crate) fn encode(cluster: Uuid, packet: &Packet) -> Vec<u8> {
 }
 
 /// Reads a packet of a cluster.
-pub(crate) fn decode(cluster: Uuid, datagram: &[u8]) -> Result<Packet, Unusable> {
-    let packet = wire::Packet::decode(datagram).map_err(|_| Unusable::Garbage)?;
-    if id(&packet.cluster_id).ok_or(Unusable::Garbage)? != cluster {
-        return Err(Unusable::Foreign);
+pub(crate) fn decode(cluster: Uuid, datagram: &[u8]) -> Result<Packet, BadPacket> {
+    let packet = wire::Packet::decode(datagram).map_err(|_| BadPacket::Malformed)?;
+    if id(&packet.cluster_id).ok_or(BadPacket::Malformed)? != cluster {
+        return Err(BadPacket::Foreign);
     }
-    read(packet).ok_or(Unusable::Garbage)
+    read(packet).ok_or(BadPacket::Malformed)
 }
 
 fn read(packet: wire::Packet) -> Option<Packet> {
@@ -233,7 +233,7 @@ mod tests {
         fn packets_come_back_as_they_were(packet in any_packet()) {
             let datagram = encode(CLUSTER, &packet);
             prop_assert_eq!(decode(CLUSTER, &datagram), Ok(packet));
-            prop_assert_eq!(decode(Uuid::nil(), &datagram), Err(Unusable::Foreign));
+            prop_assert_eq!(decode(Uuid::nil(), &datagram), Err(BadPacket::Foreign));
         }
 
         #[test]

@@ -15,7 +15,7 @@ const SEALED: u8 = 1;
 /// Bytes before what is sealed: that mark, sender, boot, process and number.
 const HEAD_BYTES: usize = 1 + 16 + 8 + 4 + 8;
 /// How much later than a newer one a packet may come.
-const LATE_MAX: u64 = 63;
+const REORDER_MAX: u64 = 63;
 
 /// Seals what one process sends.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl Sealer {
         let head = Aad::from(sealed.clone());
         let nonce = nonce_of(&sealed);
         sealed.extend(packet);
-        let key = self.key.of_sender(&sealed[1..25]);
+        let key = self.key.gossip_key(&sealed[1..25]);
         let tag = key.seal_in_place_separate_tag(nonce, head, &mut sealed[HEAD_BYTES..]);
         sealed.extend(tag.expect("a packet is short").as_ref());
         sealed
@@ -58,12 +58,12 @@ fn nonce_of(head: &[u8]) -> Nonce {
 #[derive(Debug)]
 pub(crate) struct Opener {
     key: ClusterKey,
-    heard: BTreeMap<Uuid, Heard>,
+    windows: BTreeMap<Uuid, ReplayWindow>,
 }
 
 /// The packets of one sender that have come.
 #[derive(Debug, Default)]
-struct Heard {
+struct ReplayWindow {
     boot: u64,
     last: u64,
     /// The ones before the last, nearest first.
@@ -72,7 +72,7 @@ struct Heard {
 
 impl Opener {
     pub(crate) fn new(key: ClusterKey) -> Self {
-        Self { key, heard: BTreeMap::new() }
+        Self { key, windows: BTreeMap::new() }
     }
 
     /// Opens a packet, and returns its sender and what was sealed; `None` where it was not made with the key,
@@ -82,18 +82,18 @@ impl Opener {
         if head[0] != SEALED {
             return None;
         }
-        let key = self.key.of_sender(&head[1..25]);
+        let key = self.key.gossip_key(&head[1..25]);
         let mut packet = sealed.to_vec();
         let length = key.open_in_place(nonce_of(head), Aad::from(head), &mut packet).ok()?.len();
         packet.truncate(length);
         let sender = Uuid::from_slice(&head[1..17]).ok()?;
         let boot = u64::from_be_bytes(head[17..25].try_into().ok()?);
         let number = u64::from_be_bytes(head[29..].try_into().ok()?);
-        self.heard.entry(sender).or_default().is_new(boot, number).then_some((sender, packet))
+        self.windows.entry(sender).or_default().is_new(boot, number).then_some((sender, packet))
     }
 }
 
-impl Heard {
+impl ReplayWindow {
     /// Notes a packet, and tells whether it is the first of its number.
     fn is_new(&mut self, boot: u64, number: u64) -> bool {
         if boot > self.boot {
@@ -106,14 +106,14 @@ impl Heard {
         if number > self.last {
             let ahead = number - self.last;
             self.before = self.before.checked_shl(ahead as u32).unwrap_or(0);
-            if ahead <= LATE_MAX {
+            if ahead <= REORDER_MAX {
                 self.before |= 1 << (ahead - 1);
             }
             self.last = number;
             return true;
         }
         let place = self.last - number - 1;
-        let is_new = place < LATE_MAX && self.before & (1 << place) == 0;
+        let is_new = place < REORDER_MAX && self.before & (1 << place) == 0;
         if is_new {
             self.before |= 1 << place;
         }

@@ -57,7 +57,7 @@ pub async fn find_cluster(
                 Err(status) if status.code() == Code::FailedPrecondition => {
                     return Err((address.clone(), status.message().to_owned()));
                 }
-                Err(status) => match dial::key_trouble(&status) {
+                Err(status) => match dial::key_mismatch(&status) {
                     Some(trouble) => return Err((address.clone(), trouble.to_owned())),
                     None => status.message().to_owned(),
                 },
@@ -152,9 +152,9 @@ fn sender_of(request: &Request<ExchangeRequest>) -> (String, String) {
 }
 
 /// The service that other nodes exchange by.
-pub struct Exchanging(pub(crate) Arc<Gossip>);
+pub struct ExchangeService(pub(crate) Arc<Gossip>);
 
-impl Exchanging {
+impl ExchangeService {
     /// Refuses a new member whose version is incompatible with any other member. This node may be adjacent to both.
     fn check_against_members(&self, new: &Member) -> Result<(), Status> {
         for (member, _) in self.0.members().iter().filter(|(it, _)| it.uuid != new.uuid) {
@@ -194,7 +194,7 @@ impl Exchanging {
 }
 
 #[tonic::async_trait]
-impl MembershipService for Exchanging {
+impl MembershipService for ExchangeService {
     async fn exchange(
         &self,
         request: Request<ExchangeRequest>,
@@ -205,7 +205,7 @@ impl MembershipService for Exchanging {
         if let Err(status) = &answer
             && status.code() == Code::FailedPrecondition
         {
-            self.0.refusals().note(&name, &address, status.message());
+            self.0.refusals().record(&name, &address, status.message());
         }
         answer.map(Response::new)
     }

@@ -23,10 +23,10 @@ use tokio::sync::{Notify, mpsc, watch};
 use tonic::{Code, Status};
 use uuid::Uuid;
 
-use self::codec::{PACKET_BYTES_MAX, Unusable};
+use self::codec::{BadPacket, PACKET_BYTES_MAX};
 use self::encryption::{Opener, Sealer};
-use self::exchange::{Exchanging, RETRY_INTERVAL, exchange};
-use self::resolver::Hosts;
+use self::exchange::{ExchangeService, RETRY_INTERVAL, exchange};
+use self::resolver::Resolver;
 use crate::member::{Event, Health, Member, Membership, Role};
 use crate::release;
 use crate::swim::{Claim, Config, Effect, Packet, Refusal, Swim, Update};
@@ -54,7 +54,7 @@ pub struct Gossip {
 struct State {
     swim: Swim,
     subscribers: Vec<mpsc::UnboundedSender<Event>>,
-    hosts: Hosts,
+    resolver: Resolver,
     /// Seal and open packets, where the cluster has a key.
     sealing: Option<(Sealer, Opener)>,
     garbage: u64,
@@ -79,7 +79,7 @@ impl Gossip {
         let state = State {
             swim: Swim::new(Config::default(), own, clock.instant(), seed),
             subscribers: Vec::new(),
-            hosts: Hosts::default(),
+            resolver: Resolver::default(),
             sealing,
             garbage: 0,
             foreign: 0,
@@ -121,8 +121,8 @@ impl Gossip {
     }
 
     /// Returns the service by which others exchange with this node.
-    pub fn service(self: &Arc<Self>) -> MembershipServer<Exchanging> {
-        MembershipServer::new(Exchanging(Arc::clone(self)))
+    pub fn service(self: &Arc<Self>) -> MembershipServer<ExchangeService> {
+        MembershipServer::new(ExchangeService(Arc::clone(self)))
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
@@ -266,10 +266,10 @@ impl Gossip {
                     swim.handle_packet(now, &source, packet, effects);
                 });
             }
-            Err(unusable) => {
+            Err(bad) => {
                 let mut state = self.lock();
                 let State { garbage, foreign, .. } = &mut *state;
-                let count = if unusable == Unusable::Foreign { foreign } else { garbage };
+                let count = if bad == BadPacket::Foreign { foreign } else { garbage };
                 *count += 1;
                 // Once for each power of two: somebody may send many.
                 if count.is_power_of_two() {
@@ -292,7 +292,7 @@ impl Gossip {
         for effect in effects {
             match effect {
                 Effect::Send(address, packet) => {
-                    let (socket, unknown) = state.hosts.find(self.clock.instant(), &address);
+                    let (socket, unknown) = state.resolver.find(self.clock.instant(), &address);
                     if unknown {
                         tokio::spawn(Arc::clone(self).look_up(address));
                     }
@@ -311,7 +311,7 @@ impl Gossip {
                         let reason = format!(
                             "it is of version {version}, this node of version {own}; {why}"
                         );
-                        self.refusals.note(id.as_str(), address, &reason);
+                        self.refusals.record(id.as_str(), address, &reason);
                     }
                 }
                 Effect::Stop(reason) => {
@@ -331,7 +331,7 @@ impl Gossip {
     /// Finds out which socket an address means.
     async fn look_up(self: Arc<Self>, address: Arc<str>) {
         match tokio::net::lookup_host(&*address).await.map(|mut found| found.next()) {
-            Ok(Some(socket)) => self.lock().hosts.found(&address, socket),
+            Ok(Some(socket)) => self.lock().resolver.found(&address, socket),
             Ok(None) => tracing::warn!(peer = &*address, "the host of a node has no address"),
             Err(error) => {
                 tracing::warn!(peer = &*address, error = %error, "the host of a node is not found");
@@ -380,13 +380,13 @@ impl State {
         }
     }
 
-    fn read(&mut self, cluster_id: Uuid, datagram: &[u8]) -> Result<Packet, Unusable> {
+    fn read(&mut self, cluster_id: Uuid, datagram: &[u8]) -> Result<Packet, BadPacket> {
         let Some((_, opener)) = &mut self.sealing else {
             return codec::decode(cluster_id, datagram);
         };
-        let (sender, open) = opener.open(datagram).ok_or(Unusable::Foreign)?;
+        let (sender, open) = opener.open(datagram).ok_or(BadPacket::Foreign)?;
         let packet = codec::decode(cluster_id, &open)?;
-        if packet.from == sender { Ok(packet) } else { Err(Unusable::Garbage) }
+        if packet.from == sender { Ok(packet) } else { Err(BadPacket::Malformed) }
     }
 
     fn members(&self) -> Vec<(Member, Health)> {

@@ -8,11 +8,11 @@ use std::time::Duration;
 use rainstorm_base::time::Instant;
 
 /// How long an answer holds, and how long none is waited for again.
-const HOLDS: Duration = Duration::from_mins(1);
+const CACHE_TTL: Duration = Duration::from_mins(1);
 
 /// Answers to the question which socket an address such as `HOST:PORT` means.
 #[derive(Debug, Default)]
-pub(crate) struct Hosts {
+pub(crate) struct Resolver {
     known: BTreeMap<Arc<str>, Answer>,
 }
 
@@ -22,14 +22,14 @@ struct Answer {
     asked: Instant,
 }
 
-impl Hosts {
+impl Resolver {
     /// Returns the socket of an address, where that is known, and whether it has to be looked up.
     pub(crate) fn find(&mut self, now: Instant, address: &Arc<str>) -> (Option<SocketAddr>, bool) {
         if let Ok(socket) = address.parse() {
             return (Some(socket), false);
         }
         let known = self.known.get_mut(address);
-        let due = known.as_ref().is_none_or(|answer| now.since(answer.asked) >= HOLDS);
+        let due = known.as_ref().is_none_or(|answer| now.since(answer.asked) >= CACHE_TTL);
         let socket = known.and_then(|answer| answer.socket);
         if due {
             self.known.insert(Arc::clone(address), Answer { socket, asked: now });
@@ -52,13 +52,13 @@ mod tests {
     #[test]
     fn names_are_looked_up_once_a_minute() {
         let at = Instant::from_millis;
-        let mut hosts = Hosts::default();
+        let mut resolver = Resolver::default();
         let (name, socket) = (Arc::from("storm.example:4600"), "10.0.0.1:4600".parse().unwrap());
-        assert_eq!(hosts.find(at(0), &"10.0.0.1:4600".into()), (Some(socket), false));
-        assert_eq!(hosts.find(at(0), &name), (None, true));
-        assert_eq!(hosts.find(at(1), &name), (None, false));
-        hosts.found(&name, socket);
-        assert_eq!(hosts.find(at(2), &name), (Some(socket), false));
-        assert_eq!(hosts.find(at(60_000), &name), (Some(socket), true), "it may have moved");
+        assert_eq!(resolver.find(at(0), &"10.0.0.1:4600".into()), (Some(socket), false));
+        assert_eq!(resolver.find(at(0), &name), (None, true));
+        assert_eq!(resolver.find(at(1), &name), (None, false));
+        resolver.found(&name, socket);
+        assert_eq!(resolver.find(at(2), &name), (Some(socket), false));
+        assert_eq!(resolver.find(at(60_000), &name), (Some(socket), true), "it may have moved");
     }
 }

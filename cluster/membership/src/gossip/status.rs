@@ -4,17 +4,19 @@ use std::time::Duration;
 
 use rainstorm_base::time::{Instant, TimestampMs};
 use rainstorm_proto::membership::MemberStatus;
+use rainstorm_proto::state::{MemberRole, MemberState};
 
 use crate::member::{Member, Role};
 use crate::swim::{Claim, Incarnation, Known, Swim};
 
 /// How long a suspected node that is there takes to say so, at most.
-const DENIAL: Duration = Duration::from_millis(500);
+const REFUTATION_TIME: Duration = Duration::from_millis(500);
 
 /// Lists all that a node knows of, by name.
 pub(crate) fn members(swim: &Swim, now: Instant, now_ms: TimestampMs) -> Vec<MemberStatus> {
     let at = |since| now_ms - now.since(since).as_millis() as i64;
-    let own = of_member(swim.own(), swim.incarnation(), "alive", at(swim.started()), None);
+    let own =
+        of_member(swim.own(), swim.incarnation(), MemberState::Alive, at(swim.started()), None);
     let others = swim.others().map(|known| {
         let Known { member, incarnation, claim, since, round_trip } = known;
         of_member(member, incarnation, state(claim, now.since(since)), at(since), round_trip)
@@ -25,31 +27,31 @@ pub(crate) fn members(swim: &Swim, now: Instant, now_ms: TimestampMs) -> Vec<Mem
 }
 
 /// Names what is said of a node since a while.
-fn state(claim: Claim, time: Duration) -> &'static str {
+fn state(claim: Claim, time: Duration) -> MemberState {
     match claim {
-        Claim::Alive => "alive",
-        Claim::Suspect if time < DENIAL => "suspect",
-        Claim::Suspect => "unreachable",
-        Claim::Dead => "dead",
-        Claim::Left => "left",
+        Claim::Alive => MemberState::Alive,
+        Claim::Suspect if time < REFUTATION_TIME => MemberState::Suspect,
+        Claim::Suspect => MemberState::Unreachable,
+        Claim::Dead => MemberState::Dead,
+        Claim::Left => MemberState::Left,
     }
 }
 
 fn of_member(
     member: &Member,
     incarnation: Incarnation,
-    state: &str,
+    state: MemberState,
     since_ms: TimestampMs,
     round_trip: Option<Duration>,
 ) -> MemberStatus {
     let role = |role: &Role| match role {
-        Role::Master => "master".to_owned(),
-        Role::Worker => "worker".to_owned(),
+        Role::Master => MemberRole::Master.name().to_owned(),
+        Role::Worker => MemberRole::Worker.name().to_owned(),
     };
     MemberStatus {
         name: member.id.as_str().to_owned(),
         uuid: member.uuid.to_string(),
-        state: state.to_owned(),
+        state: state.name().to_owned(),
         incarnation: incarnation.number(),
         roles: member.roles.iter().map(role).collect(),
         slots: member.slots as u32,

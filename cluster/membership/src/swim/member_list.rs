@@ -33,7 +33,7 @@ pub(super) struct Peer {
     /// Since when another process claims its data directory.
     pub(super) challenged: Option<Instant>,
     /// How much longer this node leaves it than others do.
-    pub(super) judged_after: Duration,
+    pub(super) extra_timeout: Duration,
     /// When it is given a last chance.
     deadline: Option<Instant>,
 }
@@ -58,33 +58,33 @@ impl Peer {
             round_trip: None,
             suspected_by: vec![by],
             challenged: None,
-            judged_after: Duration::ZERO,
+            extra_timeout: Duration::ZERO,
             deadline: None,
         }
     }
 
     /// Tells whether it is suspected and its last chance is still to come.
-    pub(super) fn has_time(&self) -> bool {
+    pub(super) fn has_deadline(&self) -> bool {
         self.deadline.is_some()
     }
 }
 
 /// All other nodes, and those among them that take part.
 #[derive(Debug, Default)]
-pub(super) struct Roster {
+pub(super) struct MemberList {
     peers: BTreeMap<Uuid, Peer>,
     /// Those that are alive or suspected, in the order in which they are probed.
     turns: Vec<Uuid>,
     turn: usize,
     /// Those that were given up and may come back.
-    given_up: Vec<Uuid>,
+    dead: Vec<Uuid>,
     deadlines: BTreeSet<(Instant, Uuid)>,
     /// Those that take part, by their names and addresses.
     names: BTreeMap<NodeId, Uuid>,
     addresses: BTreeMap<Arc<str>, Uuid>,
 }
 
-impl Roster {
+impl MemberList {
     pub(super) fn get(&self, node: Uuid) -> Option<&Peer> {
         self.peers.get(&node)
     }
@@ -98,7 +98,7 @@ impl Roster {
     }
 
     /// Returns other nodes that take part and have a node's name or address.
-    pub(super) fn in_place_of(&self, member: &Member) -> Vec<Peer> {
+    pub(super) fn conflicting(&self, member: &Member) -> Vec<Peer> {
         let same = [self.names.get(&member.id), self.addresses.get(&member.address)];
         let others: BTreeSet<_> =
             same.into_iter().flatten().filter(|node| **node != member.uuid).collect();
@@ -110,8 +110,8 @@ impl Roster {
         self.turns.len()
     }
 
-    pub(super) fn has_given_up(&self) -> bool {
-        !self.given_up.is_empty()
+    pub(super) fn has_dead(&self) -> bool {
+        !self.dead.is_empty()
     }
 
     /// Takes a node in, or what is now known of it.
@@ -142,11 +142,11 @@ impl Roster {
             self.names.insert(peer.member.id.clone(), node);
             self.addresses.insert(Arc::clone(&peer.member.address), node);
         }
-        self.given_up.retain(|known| *known != node);
+        self.dead.retain(|known| *known != node);
         // A master that left comes back knowing nobody.
         let leads = peer.member.roles.contains(&Role::Master);
         if peer.claim == Claim::Dead || (peer.claim == Claim::Left && leads) {
-            self.given_up.push(node);
+            self.dead.push(node);
         }
         self.peers.insert(node, peer);
     }
@@ -156,11 +156,11 @@ impl Roster {
         let is_over =
             |peer: &Peer| matches!(peer.claim, Claim::Dead | Claim::Left) && peer.since < before;
         self.peers.retain(|_, peer| !is_over(peer));
-        self.given_up.retain(|node| self.peers.contains_key(node));
+        self.dead.retain(|node| self.peers.contains_key(node));
     }
 
     /// Returns whose turn it is to be probed. Everybody has one before anybody has another.
-    pub(super) fn next_turn(&mut self, random: &mut StdRng) -> Option<Uuid> {
+    pub(super) fn next_probe_target(&mut self, random: &mut StdRng) -> Option<Uuid> {
         if self.turn >= self.turns.len() {
             self.turn = 0;
             self.turns.shuffle(random);
@@ -171,7 +171,7 @@ impl Roster {
     }
 
     /// Returns some of those that take part, and not `except`.
-    pub(super) fn some(&self, count: usize, except: Uuid, random: &mut StdRng) -> Vec<&Peer> {
+    pub(super) fn sample(&self, count: usize, except: Uuid, random: &mut StdRng) -> Vec<&Peer> {
         let found = sample(random, self.turns.len(), self.turns.len().min(count + 1));
         let found = found.into_iter().map(|place| self.turns[place]);
         let others = found.filter(|node| *node != except).take(count);
@@ -179,12 +179,12 @@ impl Roster {
     }
 
     /// Returns one of those that were given up, and all masters among them.
-    pub(super) fn to_recall(&self, random: &mut StdRng) -> BTreeSet<Uuid> {
+    pub(super) fn reconnect_targets(&self, random: &mut StdRng) -> BTreeSet<Uuid> {
         let leads = |node: &&Uuid| {
             self.peers.get(node).is_some_and(|peer| peer.member.roles.contains(&Role::Master))
         };
-        let masters = self.given_up.iter().filter(leads);
-        masters.chain(self.given_up.choose(random)).copied().collect()
+        let masters = self.dead.iter().filter(leads);
+        masters.chain(self.dead.choose(random)).copied().collect()
     }
 
     /// Says when a node that is suspected is given its last chance.

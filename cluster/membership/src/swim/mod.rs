@@ -35,10 +35,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
 pub use self::config::Config;
-use self::dissemination::News;
-use self::member_list::{Peer, Roster};
+use self::dissemination::DisseminationQueue;
+use self::member_list::{MemberList, Peer};
 pub use self::packet::{Claim, Incarnation, Kind, Packet, Update, boot_of};
-use self::probe::{Inquiry, Purpose};
+use self::probe::{Probe, Purpose};
 use crate::member::{Event, Member};
 
 /// How late a timer may be before the node takes it that it stood still.
@@ -46,9 +46,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// How long an answer of a node says that it still has the data directory that another one claims.
 const CHALLENGE: Duration = Duration::from_secs(2);
 /// Changes in one exchange that are told one by one; more are told by further exchanges.
-const TOLD_SINGLY: usize = 16;
+const GOSSIPED_CHANGES_MAX: usize = 16;
 /// News that rounds alone can tell.
-const TOLD_IN_ROUNDS: usize = 64;
+const GOSSIP_QUEUE_MAX: usize = 64;
 /// Nodes that are tried after an exchange because somebody else has given them up.
 const VERIFIED_MAX: usize = 32;
 /// Time between two exchanges while there is much to tell.
@@ -107,22 +107,22 @@ pub struct Swim {
     own: Arc<Member>,
     incarnation: Incarnation,
     started: Instant,
-    roster: Roster,
-    news: News,
-    inquiries: BTreeMap<u32, Inquiry>,
+    member_list: MemberList,
+    queue: DisseminationQueue,
+    probes: BTreeMap<u32, Probe>,
     next_sequence: u32,
     next_probe: Instant,
-    next_news: Instant,
+    next_gossip: Instant,
     next_exchange: Instant,
-    next_recall: Instant,
+    next_reconnect: Instant,
     /// When anybody was heard last.
     heard: Instant,
     /// How much this node has reason to doubt itself, from 0.
-    doubt: u32,
+    health_score: u32,
     /// How long answers take.
     round_trip: Duration,
     /// Whether news that is taken in is told on: not where there is so much that exchanges are faster.
-    tells_on: bool,
+    is_disseminating: bool,
 }
 
 impl Swim {
@@ -134,18 +134,18 @@ impl Swim {
             own: Arc::new(own),
             started: now,
             random: StdRng::seed_from_u64(seed),
-            roster: Roster::default(),
-            news: News::default(),
-            inquiries: BTreeMap::new(),
+            member_list: MemberList::default(),
+            queue: DisseminationQueue::default(),
+            probes: BTreeMap::new(),
             next_sequence: 0,
             next_probe: now,
-            next_news: now,
+            next_gossip: now,
             next_exchange: now + config.exchange_interval,
-            next_recall: now,
+            next_reconnect: now,
             heard: now,
-            doubt: 0,
+            health_score: 0,
             round_trip: Duration::ZERO,
-            tells_on: true,
+            is_disseminating: true,
             config,
         }
     }
@@ -171,7 +171,7 @@ impl Swim {
     /// Returns the others that are known, also those that were given up or left, in the order of their
     /// UUIDs.
     pub fn others(&self) -> impl Iterator<Item = Known<'_>> {
-        self.roster.iter().map(|peer| Known {
+        self.member_list.iter().map(|peer| Known {
             member: &peer.member,
             incarnation: peer.incarnation,
             claim: peer.claim,
@@ -183,45 +183,47 @@ impl Swim {
     /// Returns when [`handle_timeout`](Self::handle_timeout) is due.
     #[must_use]
     pub fn next_timeout(&self) -> Instant {
-        let inquiries = self.inquiries.values().map(|inquiry| inquiry.next);
-        let together = (self.roster.len() > 0).then_some(self.next_probe.min(self.next_exchange));
-        let news = (self.roster.len() > 0 && !self.news.is_empty()).then_some(self.next_news);
-        let recall = self.roster.has_given_up().then_some(self.next_recall);
-        let deadline = self.roster.next_deadline();
-        let others = [together, news, recall, deadline].into_iter().flatten();
-        inquiries.chain(others).min().unwrap_or(Instant::MAX)
+        let probes = self.probes.values().map(|probe| probe.next);
+        let together =
+            (self.member_list.len() > 0).then_some(self.next_probe.min(self.next_exchange));
+        let queue =
+            (self.member_list.len() > 0 && !self.queue.is_empty()).then_some(self.next_gossip);
+        let recall = self.member_list.has_dead().then_some(self.next_reconnect);
+        let deadline = self.member_list.next_deadline();
+        let others = [together, queue, recall, deadline].into_iter().flatten();
+        probes.chain(others).min().unwrap_or(Instant::MAX)
     }
 
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        self.notice_pause(now);
-        self.try_on(now, effects);
-        while let Some(node) = self.roster.take_due(now) {
-            self.ask(now, node, Purpose::LastChance, effects);
+        self.compensate_pause(now);
+        self.retry_probes(now, effects);
+        while let Some(node) = self.member_list.take_due(now) {
+            self.start_probe(now, node, Purpose::Final, effects);
         }
-        if self.roster.len() > 0 && self.next_probe <= now {
+        if self.member_list.len() > 0 && self.next_probe <= now {
             self.next_probe = now + self.config.probe_interval;
-            if let Some(node) = self.roster.next_turn(&mut self.random) {
-                self.ask(now, node, Purpose::Turn, effects);
+            if let Some(node) = self.member_list.next_probe_target(&mut self.random) {
+                self.start_probe(now, node, Purpose::Periodic, effects);
             }
         }
-        if self.roster.has_given_up() && self.next_recall <= now {
-            self.next_recall = now + self.config.recall_interval;
-            for node in self.roster.to_recall(&mut self.random) {
-                self.ask(now, node, Purpose::Recall, effects);
+        if self.member_list.has_dead() && self.next_reconnect <= now {
+            self.next_reconnect = now + self.config.recall_interval;
+            for node in self.member_list.reconnect_targets(&mut self.random) {
+                self.start_probe(now, node, Purpose::Reconnect, effects);
             }
         }
-        if !self.news.is_empty() && self.next_news <= now {
-            self.next_news = now + self.config.news_interval;
-            if self.news.len() > TOLD_IN_ROUNDS {
+        if !self.queue.is_empty() && self.next_gossip <= now {
+            self.next_gossip = now + self.config.news_interval;
+            if self.queue.len() > GOSSIP_QUEUE_MAX {
                 self.exchange_soon(now);
             }
-            self.tell_some(self.config.news_fanout, effects);
+            self.gossip_to(self.config.news_fanout, effects);
         }
         if self.next_exchange <= now {
             self.next_exchange = now + self.config.exchange_interval;
-            self.roster.forget_before(now - self.config.recall_for);
-            let with = self.roster.some(1, self.own.uuid, &mut self.random);
+            self.member_list.forget_before(now - self.config.recall_for);
+            let with = self.member_list.sample(1, self.own.uuid, &mut self.random);
             effects.extend(with.iter().map(|peer| Effect::Exchange(peer.member.address.clone())));
         }
     }
@@ -238,21 +240,21 @@ impl Swim {
         if from == self.own.uuid {
             return;
         }
-        self.notice_pause(now);
+        self.compensate_pause(now);
         self.heard = now;
         for update in updates {
-            self.hear(now, update, effects);
+            self.handle_update(now, update, effects);
         }
-        self.hear_from(now, from, incarnation, source, effects);
+        self.record_contact(now, from, incarnation, source, effects);
         match kind {
             Kind::Ping { to, sequence } if to == self.own.uuid => {
                 self.send(Some(from), source, Kind::Ack { sequence }, effects);
             }
             Kind::Ping { .. } | Kind::News => {}
-            Kind::Ack { sequence } => self.answered(now, sequence, from, effects),
+            Kind::Ack { sequence } => self.handle_ack(now, sequence, from, effects),
             Kind::PingRequest { target, address, sequence } => {
                 let purpose = Purpose::Relay { address, asker: Arc::clone(source), sequence };
-                self.ask(now, target, purpose, effects);
+                self.start_probe(now, target, purpose, effects);
             }
         }
     }
@@ -260,19 +262,19 @@ impl Swim {
     /// Returns all that is known, for a full exchange.
     #[must_use]
     pub fn everything(&self) -> Vec<Arc<Update>> {
-        let others = self.roster.iter().map(|peer| Arc::clone(&peer.update));
-        std::iter::once(self.about_self(Claim::Alive)).chain(others).collect()
+        let others = self.member_list.iter().map(|peer| Arc::clone(&peer.update));
+        std::iter::once(self.self_update(Claim::Alive)).chain(others).collect()
     }
 
     /// Takes what another node knows. What it has given up is tried before it is believed: the two may
     /// have been cut off from each other.
     pub fn merge(&mut self, now: Instant, known: Vec<Arc<Update>>, effects: &mut Vec<Effect>) {
-        self.notice_pause(now);
+        self.compensate_pause(now);
         self.heard = now;
-        let (mut changes, mut given_up) = (Vec::new(), Vec::new());
+        let (mut changes, mut dead) = (Vec::new(), Vec::new());
         for update in known {
             let node = update.node;
-            match (update.claim, self.roster.get(node)) {
+            match (update.claim, self.member_list.get(node)) {
                 (Claim::Dead, None) if node != self.own.uuid => {
                     if let Some(member) = &update.member {
                         let member = Arc::clone(member);
@@ -283,7 +285,7 @@ impl Swim {
                 (Claim::Dead, Some(peer))
                     if update.incarnation >= peer.incarnation && peer.claim < Claim::Dead =>
                 {
-                    given_up.push((node, update.incarnation));
+                    dead.push((node, update.incarnation));
                 }
                 (Claim::Dead, Some(_)) => {}
                 (claim, Some(peer))
@@ -291,20 +293,20 @@ impl Swim {
                 _ => changes.push(update),
             }
         }
-        given_up.shuffle(&mut self.random);
-        for (node, incarnation) in given_up.into_iter().take(VERIFIED_MAX) {
-            self.ask(now, node, Purpose::Verify(Some(incarnation)), effects);
+        dead.shuffle(&mut self.random);
+        for (node, incarnation) in dead.into_iter().take(VERIFIED_MAX) {
+            self.start_probe(now, node, Purpose::Verify(Some(incarnation)), effects);
         }
-        self.tells_on = changes.len() <= TOLD_SINGLY;
-        if !self.tells_on {
+        self.is_disseminating = changes.len() <= GOSSIPED_CHANGES_MAX;
+        if !self.is_disseminating {
             self.exchange_soon(now);
         }
         for update in changes {
-            self.hear(now, update, effects);
+            self.handle_update(now, update, effects);
         }
-        self.tells_on = true;
-        if self.news.len() > TOLD_IN_ROUNDS {
-            self.news.told_at_once(self.roster.len());
+        self.is_disseminating = true;
+        if self.queue.len() > GOSSIP_QUEUE_MAX {
+            self.queue.record_exchange(self.member_list.len());
         }
     }
 
@@ -312,15 +314,15 @@ impl Swim {
     pub fn tell_of_self(&mut self, now: Instant, own: Member) {
         self.own = Arc::new(own);
         self.incarnation.round += 1;
-        self.news_begins(now);
-        self.news.add(self.about_self(Claim::Alive));
+        self.schedule_gossip(now);
+        self.queue.add(self.self_update(Claim::Alive));
     }
 
     /// Says farewell to some. Whoever does not hear it from them finds out.
     pub fn leave(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        self.news_begins(now);
-        self.news.add(self.about_self(Claim::Left));
-        self.tell_some(self.config.news_fanout * 3, effects);
+        self.schedule_gossip(now);
+        self.queue.add(self.self_update(Claim::Left));
+        self.gossip_to(self.config.news_fanout * 3, effects);
     }
 
     /// Tells whether a node can be taken in as a new one. Where it claims the data directory of one that
@@ -340,7 +342,7 @@ impl Swim {
         if member.id == self.own.id {
             return Err(Refusal::NameTaken { address: Arc::clone(&self.own.address) });
         }
-        if let Some(peer) = self.roster.get_mut(member.uuid)
+        if let Some(peer) = self.member_list.get_mut(member.uuid)
             && peer.member.address != member.address
         {
             let address = Arc::clone(&peer.member.address);
@@ -353,11 +355,11 @@ impl Swim {
             }
             if peer.claim == Claim::Alive {
                 peer.challenged = challenged.or(Some(now));
-                self.ask(now, member.uuid, Purpose::Turn, effects);
+                self.start_probe(now, member.uuid, Purpose::Periodic, effects);
                 return Err(Refusal::DirectoryMayBeFree { address });
             }
         }
-        let others = self.roster.in_place_of(member);
+        let others = self.member_list.conflicting(member);
         let named = others
             .iter()
             .find(|peer| peer.member.id == member.id && peer.member.address != member.address);
@@ -370,8 +372,8 @@ impl Swim {
     }
 
     /// Tells what is new to some.
-    fn tell_some(&mut self, count: usize, effects: &mut Vec<Effect>) {
-        let told = self.roster.some(count, self.own.uuid, &mut self.random);
+    fn gossip_to(&mut self, count: usize, effects: &mut Vec<Effect>) {
+        let told = self.member_list.sample(count, self.own.uuid, &mut self.random);
         let told: Vec<_> =
             told.iter().map(|peer| (peer.member.uuid, peer.member.address.clone())).collect();
         for (node, address) in told {
@@ -388,10 +390,10 @@ impl Swim {
         kind: Kind,
         effects: &mut Vec<Effect>,
     ) {
-        let said = to.and_then(|node| match self.roster.get(node) {
+        let said = to.and_then(|node| match self.member_list.get(node) {
             Some(peer) if peer.claim == Claim::Alive => None,
             Some(doubted) => Some(Arc::clone(&doubted.update)),
-            None => Some(self.about_self(Claim::Alive)),
+            None => Some(self.self_update(Claim::Alive)),
         });
         self.send_with(said, address, kind, effects);
     }
@@ -405,47 +407,47 @@ impl Swim {
         effects: &mut Vec<Effect>,
     ) {
         let mut updates = Vec::from_iter(first);
-        self.news.fill(&mut updates, self.roster.len());
+        self.queue.fill(&mut updates, self.member_list.len());
         let (from, incarnation) = (self.own.uuid, self.incarnation);
         let packet = Packet { from, incarnation, kind, updates };
         effects.push(Effect::Send(Arc::clone(address), packet));
     }
 
     /// Has others hear of it soon.
-    fn spread(&mut self, now: Instant, update: Arc<Update>) {
-        if !self.tells_on {
+    fn disseminate(&mut self, now: Instant, update: Arc<Update>) {
+        if !self.is_disseminating {
             return;
         }
-        self.news_begins(now);
-        self.news.add(update);
+        self.schedule_gossip(now);
+        self.queue.add(update);
     }
 
     /// Has the first news told soon.
-    fn news_begins(&mut self, now: Instant) {
-        if self.news.is_empty() {
-            self.next_news = now + self.some_of(self.config.news_interval / 4);
+    fn schedule_gossip(&mut self, now: Instant) {
+        if self.queue.is_empty() {
+            self.next_gossip = now + self.jitter(self.config.news_interval / 4);
         }
     }
 
     /// Exchanges all with somebody before long: there is too much to tell it piece by piece.
     fn exchange_soon(&mut self, now: Instant) {
-        let soon = now + BUSY_EXCHANGE_INTERVAL / 2 + self.some_of(BUSY_EXCHANGE_INTERVAL / 2);
+        let soon = now + BUSY_EXCHANGE_INTERVAL / 2 + self.jitter(BUSY_EXCHANGE_INTERVAL / 2);
         self.next_exchange = self.next_exchange.min(soon);
     }
 
-    fn some_of(&mut self, time: Duration) -> Duration {
+    fn jitter(&mut self, time: Duration) -> Duration {
         time.mul_f64(self.random.random())
     }
 
     /// Leaves out a time in which this node stood still: it says nothing of others.
-    fn notice_pause(&mut self, now: Instant) {
+    fn compensate_pause(&mut self, now: Instant) {
         let due = self.next_timeout();
         let late = now.since(due);
         if due < now && late > PAUSE {
-            self.inquiries.clear();
-            self.roster.postpone(late);
-            let Self { next_probe, next_news, next_exchange, next_recall, .. } = self;
-            for next in [next_probe, next_news, next_exchange, next_recall] {
+            self.probes.clear();
+            self.member_list.postpone(late);
+            let Self { next_probe, next_gossip, next_exchange, next_reconnect, .. } = self;
+            for next in [next_probe, next_gossip, next_exchange, next_reconnect] {
                 *next = now.max(*next);
             }
         }

@@ -15,11 +15,11 @@ use crate::member::{Event, Member};
 use crate::release;
 
 /// How much later than those that try a suspected node themselves others do so.
-const HEARSAY: Duration = Duration::from_millis(1500);
+const UNVERIFIED_DELAY: Duration = Duration::from_millis(1500);
 
 impl Swim {
     /// Notes that a node was heard, which it cannot be if it is dead.
-    pub(super) fn hear_from(
+    pub(super) fn record_contact(
         &mut self,
         now: Instant,
         node: Uuid,
@@ -27,7 +27,7 @@ impl Swim {
         source: &Arc<str>,
         effects: &mut Vec<Effect>,
     ) {
-        let known = self.roster.get_mut(node);
+        let known = self.member_list.get_mut(node);
         let Some(peer) = known.filter(|peer| peer.incarnation.boot >= incarnation.boot) else {
             // Somebody who knows this node and is not known here, or not since its last start.
             if self.next_exchange > now + BUSY_EXCHANGE_INTERVAL {
@@ -41,35 +41,40 @@ impl Swim {
         }
         peer.heard = Some(now);
         if peer.claim == Claim::Suspect {
-            self.roster.set_deadline(node, now + self.config.suspicion_min);
+            self.member_list.set_deadline(node, now + self.config.suspicion_min);
         }
     }
 
     /// Takes an update.
-    pub(super) fn hear(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
+    pub(super) fn handle_update(
+        &mut self,
+        now: Instant,
+        update: Arc<Update>,
+        effects: &mut Vec<Effect>,
+    ) {
         if update.node == self.own.uuid {
-            self.defend(now, &update, effects);
+            self.refute(now, &update, effects);
             return;
         }
         match update.claim {
-            Claim::Alive => self.greet(now, update, effects),
+            Claim::Alive => self.handle_alive(now, update, effects),
             Claim::Suspect => self.suspect(now, &update, effects),
             Claim::Dead => {
-                let heard = self.roster.get(update.node).and_then(|peer| peer.heard);
+                let heard = self.member_list.get(update.node).and_then(|peer| peer.heard);
                 let is_there = heard.is_some_and(|at| now.since(at) < self.config.suspicion_min);
                 if is_there {
                     let purpose = Purpose::Verify(Some(update.incarnation));
-                    self.ask(now, update.node, purpose, effects);
+                    self.start_probe(now, update.node, purpose, effects);
                 } else {
-                    self.bury(now, update, effects);
+                    self.mark_gone(now, update, effects);
                 }
             }
-            Claim::Left => self.bury(now, update, effects),
+            Claim::Left => self.mark_gone(now, update, effects),
         }
     }
 
     /// Answers what is said of this node.
-    fn defend(&mut self, now: Instant, update: &Update, effects: &mut Vec<Effect>) {
+    fn refute(&mut self, now: Instant, update: &Update, effects: &mut Vec<Effect>) {
         let Incarnation { boot, round } = update.incarnation;
         // Of two with the same start, one goes on.
         let elsewhere = update.member.as_ref().is_some_and(|it| it.address < self.own.address);
@@ -79,31 +84,31 @@ impl Swim {
             effects.push(Effect::Stop(reason));
         } else if update.claim != Claim::Alive && update.incarnation >= self.incarnation {
             self.incarnation.round = round + 1;
-            self.news_begins(now);
-            self.news.add(self.about_self(Claim::Alive));
+            self.schedule_gossip(now);
+            self.queue.add(self.self_update(Claim::Alive));
         }
     }
 
-    pub(super) fn about_self(&self, claim: Claim) -> Arc<Update> {
+    pub(super) fn self_update(&self, claim: Claim) -> Arc<Update> {
         let (node, member) = (self.own.uuid, Some(Arc::clone(&self.own)));
         Arc::new(Update { node, incarnation: self.incarnation, claim, by: node, member })
     }
 
     /// Takes in what a node says of itself.
-    fn greet(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
+    fn handle_alive(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
         let Some(member) = update.member.clone() else { return };
-        let known = self.roster.get(update.node);
+        let known = self.member_list.get(update.node);
         if known.is_some_and(|peer| peer.incarnation >= update.incarnation) {
             return;
         }
         if release::check(&member.version, &self.own.version).is_err() {
-            self.keep_out(now, &member, &update, effects);
+            self.reject_incompatible(now, &member, &update, effects);
             return;
         }
-        if !self.may_have_its_name(now, &member, effects) {
+        if !self.resolve_name_conflict(now, &member, effects) {
             return;
         }
-        let known = self.roster.get(update.node);
+        let known = self.member_list.get(update.node);
         let same_start = known.filter(|peer| peer.incarnation.boot == update.incarnation.boot);
         let was = same_start.map(|peer| peer.claim);
         let renamed = known.filter(|peer| {
@@ -126,12 +131,12 @@ impl Swim {
             peer.since = known.map_or(now, |known| known.since);
         }
         self.put(now, peer);
-        self.spread(now, update);
+        self.disseminate(now, update);
     }
 
     /// Declares a node dead that has restarted with an incompatible version. Others find
     /// out for themselves: said of its new start, this would only be denied.
-    fn keep_out(
+    fn reject_incompatible(
         &mut self,
         now: Instant,
         member: &Arc<Member>,
@@ -139,7 +144,7 @@ impl Swim {
         effects: &mut Vec<Effect>,
     ) {
         effects.push(Effect::KeepOut(Arc::clone(member)));
-        let Some(peer) = self.roster.get(update.node) else { return };
+        let Some(peer) = self.member_list.get(update.node) else { return };
         if matches!(peer.claim, Claim::Alive | Claim::Suspect) {
             effects.push(Effect::Tell(Event::Dead(peer.member.id.clone())));
         }
@@ -149,7 +154,7 @@ impl Swim {
 
     /// Tells whether a node may be taken in under its name. One that is gone, or whose place it has taken,
     /// has no claim to it any more; of two that are there the one with the smaller UUID keeps it.
-    fn may_have_its_name(
+    fn resolve_name_conflict(
         &mut self,
         now: Instant,
         member: &Arc<Member>,
@@ -162,13 +167,13 @@ impl Swim {
             }
             return false;
         }
-        for peer in self.roster.in_place_of(member) {
+        for peer in self.member_list.conflicting(member) {
             let gone = peer.member.address == member.address || peer.claim == Claim::Suspect;
             if !gone && peer.member.uuid < member.uuid {
                 return false;
             }
             let update = Update { claim: Claim::Dead, ..(*peer.update).clone() };
-            self.bury(now, Arc::new(update), effects);
+            self.mark_gone(now, Arc::new(update), effects);
         }
         true
     }
@@ -181,9 +186,9 @@ impl Swim {
         effects: &mut Vec<Effect>,
     ) {
         let confirmations = self.config.confirmations;
-        let share = self.config.verifiers as f64 / self.roster.len().max(1) as f64;
-        let tries_itself = self.random.random_bool(share.min(1.0));
-        let Some(peer) = self.roster.get_mut(update.node) else { return };
+        let share = self.config.verifiers as f64 / self.member_list.len().max(1) as f64;
+        let verifies = self.random.random_bool(share.min(1.0));
+        let Some(peer) = self.member_list.get_mut(update.node) else { return };
         if update.incarnation < peer.incarnation || peer.claim > Claim::Suspect {
             return;
         }
@@ -193,7 +198,7 @@ impl Swim {
             let mut suspected = Peer::new(now, Arc::clone(&peer.member), incarnation, claim, by);
             (suspected.heard, suspected.round_trip) = (peer.heard, peer.round_trip);
             // Others give it a last chance before: what they find is heard here.
-            suspected.judged_after = if tries_itself { Duration::ZERO } else { HEARSAY };
+            suspected.extra_timeout = if verifies { Duration::ZERO } else { UNVERIFIED_DELAY };
             if peer.claim == Claim::Alive {
                 effects.push(Effect::Tell(Event::Unreachable(peer.member.id.clone())));
             }
@@ -204,18 +209,18 @@ impl Swim {
         } else {
             peer.suspected_by.push(update.by);
         }
-        self.spread(now, Arc::clone(update));
+        self.disseminate(now, Arc::clone(update));
         self.set_deadline(update.node);
-        if is_new && update.by != self.own.uuid && tries_itself {
-            self.ask(now, update.node, Purpose::Verify(None), effects);
+        if is_new && update.by != self.own.uuid && verifies {
+            self.start_probe(now, update.node, Purpose::Verify(None), effects);
         }
     }
 
     /// Gives a suspected node the time that its accusers leave it: less, the more they are.
     fn set_deadline(&mut self, node: Uuid) {
         let Config { suspicion_min, suspicion_max, confirmations, .. } = self.config;
-        let Some(peer) = self.roster.get(node) else { return };
-        let wanted = confirmations.min(self.roster.len().saturating_sub(1));
+        let Some(peer) = self.member_list.get(node) else { return };
+        let wanted = confirmations.min(self.member_list.len().saturating_sub(1));
         let others = peer.suspected_by.len().saturating_sub(1).min(wanted);
         let left = if wanted == 0 {
             0.0
@@ -224,13 +229,18 @@ impl Swim {
         };
         let time = suspicion_min + suspicion_max.saturating_sub(suspicion_min).mul_f64(left);
         let since = peer.heard.map_or(peer.since, |heard| heard.max(peer.since));
-        let deadline = since + time + peer.judged_after;
-        self.roster.set_deadline(node, deadline);
+        let deadline = since + time + peer.extra_timeout;
+        self.member_list.set_deadline(node, deadline);
     }
 
     /// Gives a node up, or lets it go.
-    pub(super) fn bury(&mut self, now: Instant, update: Arc<Update>, effects: &mut Vec<Effect>) {
-        let Some(peer) = self.roster.get(update.node) else { return };
+    pub(super) fn mark_gone(
+        &mut self,
+        now: Instant,
+        update: Arc<Update>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(peer) = self.member_list.get(update.node) else { return };
         if update.incarnation < peer.incarnation || peer.claim >= update.claim {
             return;
         }
@@ -241,17 +251,17 @@ impl Swim {
         }
         let Update { incarnation, claim, by, .. } = *update;
         self.put(now, Peer::new(now, Arc::clone(&peer.member), incarnation, claim, by));
-        self.spread(now, update);
+        self.disseminate(now, update);
     }
 
     pub(super) fn put(&mut self, now: Instant, peer: Peer) {
-        if self.roster.len() == 0 {
-            self.next_probe = now + self.some_of(self.config.probe_interval);
-            self.next_exchange = now + self.some_of(self.config.exchange_interval);
+        if self.member_list.len() == 0 {
+            self.next_probe = now + self.jitter(self.config.probe_interval);
+            self.next_exchange = now + self.jitter(self.config.exchange_interval);
         }
-        if !self.roster.has_given_up() {
-            self.next_recall = now + self.config.recall_interval;
+        if !self.member_list.has_dead() {
+            self.next_reconnect = now + self.config.recall_interval;
         }
-        self.roster.put(peer, &mut self.random);
+        self.member_list.put(peer, &mut self.random);
     }
 }

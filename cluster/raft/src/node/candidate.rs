@@ -5,89 +5,90 @@ use std::collections::BTreeSet;
 use rainstorm_base::time::Instant;
 use uuid::Uuid;
 
-use super::{Ballot, Raft, Role};
+use super::{HardState, Raft, Role};
 use crate::message::{Group, Kind, Position};
 
 /// An election that this node wants to win.
 #[derive(Debug, Clone)]
-pub(crate) struct Votes {
+pub(crate) struct Election {
     /// Whether it is only to be found out whether others would vote for it: a node that was cut off does no
     /// harm when it is back.
-    preliminary: bool,
+    pre_vote: bool,
     by: BTreeSet<Uuid>,
 }
 
 impl Raft {
     /// Asks the voters for theirs, if this node is one.
-    pub(crate) fn ask_for_votes(&mut self, now: Instant, preliminary: bool) {
-        self.wait_for_leader(now);
+    pub(crate) fn campaign(&mut self, now: Instant, pre_vote: bool) {
+        self.reset_election_timer(now);
         self.leader = None;
-        if !self.may_lead() {
-            self.role = Role::Following;
+        if !self.is_eligible() {
+            self.role = Role::Follower;
             return;
         }
-        if !preliminary {
-            self.set_ballot(Ballot { term: self.ballot.term + 1, vote: Some(self.own) });
+        if !pre_vote {
+            self.set_hard_state(HardState { term: self.hard_state.term + 1, vote: Some(self.own) });
         }
-        self.role = Role::Asking(Votes { preliminary, by: BTreeSet::new() });
+        self.role = Role::Candidate(Election { pre_vote, by: BTreeSet::new() });
         let last = self.log.last();
         let voters: Vec<_> = self.group().voters.iter().copied().collect();
         let own = self.own;
         for voter in voters.into_iter().filter(|voter| *voter != own) {
-            self.promise(voter, Kind::Ask { preliminary, last });
+            self.send_after_persist(voter, Kind::RequestVote { pre_vote, last });
         }
-        self.voted(now, self.own, preliminary, true);
+        self.handle_vote(now, self.own, pre_vote, true);
     }
 
-    pub(crate) fn asked_for_vote(
+    pub(crate) fn handle_request_vote(
         &mut self,
         now: Instant,
         from: Uuid,
-        is_old: bool,
-        preliminary: bool,
+        is_stale: bool,
+        pre_vote: bool,
         last: Position,
     ) {
-        let is_free = if preliminary {
-            !self.hears_leader(now)
+        let is_free = if pre_vote {
+            !self.has_live_leader(now)
         } else {
-            self.ballot.vote.is_none_or(|vote| vote == from)
+            self.hard_state.vote.is_none_or(|vote| vote == from)
         };
-        let granted = !is_old && is_free && last >= self.log.last();
-        if granted && !preliminary {
-            self.set_ballot(Ballot { vote: Some(from), ..self.ballot });
-            self.wait_for_leader(now);
+        let granted = !is_stale && is_free && last >= self.log.last();
+        if granted && !pre_vote {
+            self.set_hard_state(HardState { vote: Some(from), ..self.hard_state });
+            self.reset_election_timer(now);
         }
-        self.promise(from, Kind::Vote { preliminary, granted });
+        self.send_after_persist(from, Kind::RequestVoteResponse { pre_vote, granted });
     }
 
-    pub(crate) fn voted(&mut self, now: Instant, from: Uuid, preliminary: bool, granted: bool) {
-        let Role::Asking(votes) = &mut self.role else { return };
-        if votes.preliminary != preliminary || !granted {
+    pub(crate) fn handle_vote(&mut self, now: Instant, from: Uuid, pre_vote: bool, granted: bool) {
+        let Role::Candidate(election) = &mut self.role else { return };
+        if election.pre_vote != pre_vote || !granted {
             return;
         }
-        votes.by.insert(from);
-        let by = &votes.by;
-        if self.log.group().0.reached(|voter| u64::from(by.contains(&voter))) == 0 {
+        election.by.insert(from);
+        let by = &election.by;
+        if self.log.group().0.quorum_value(|voter| u64::from(by.contains(&voter))) == 0 {
             return;
         }
-        if preliminary {
-            self.ask_for_votes(now, false);
+        if pre_vote {
+            self.campaign(now, false);
         } else {
-            self.lead(now);
+            self.become_leader(now);
         }
     }
 
     /// Tells whether the node is a voter, or was before the last change, which may not be decided: it may be the
     /// only one that has the whole log then.
-    fn may_lead(&self) -> bool {
+    fn is_eligible(&self) -> bool {
         let (group, since) = self.log.group();
         let before = self.log.group_at(since.saturating_sub(1));
         let votes = |group: &Group| group.voters.contains(&self.own);
-        votes(group) || (since > self.decided && votes(before))
+        votes(group) || (since > self.commit_index && votes(before))
     }
 
-    fn hears_leader(&self, now: Instant) -> bool {
-        let hears = self.leader.is_some() && now.since(self.heard) < self.config.patience;
-        hears || self.leads()
+    fn has_live_leader(&self, now: Instant) -> bool {
+        let hears =
+            self.leader.is_some() && now.since(self.last_contact) < self.config.election_timeout;
+        hears || self.is_leader()
     }
 }

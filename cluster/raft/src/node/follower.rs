@@ -8,37 +8,41 @@ use crate::message::{Entry, Index, Position};
 
 impl Raft {
     /// Takes a node for the leader of the term, which it is.
-    pub(crate) fn follow(&mut self, now: Instant, leader: Uuid) {
-        self.role = Role::Following;
+    pub(crate) fn become_follower(&mut self, now: Instant, leader: Uuid) {
+        self.role = Role::Follower;
         self.leader = Some(leader);
-        self.heard = now;
-        self.wait_for_leader(now);
+        self.last_contact = now;
+        self.reset_election_timer(now);
     }
 
     /// Takes entries that follow on one. Returns up to where the log is the leader's; or, where this node
     /// has another or none at that place, behind which entry the two may agree.
-    pub(crate) fn take(&mut self, before: Position, entries: Vec<Entry>) -> Result<Index, Index> {
+    pub(crate) fn append_entries(
+        &mut self,
+        before: Position,
+        entries: Vec<Entry>,
+    ) -> Result<Index, Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         if before.index > last {
             return Err(last);
         }
         if before.index >= base && self.log.term_at(before.index) != Some(before.term) {
             // What is decided is the same everywhere.
-            return Err(self.log.before_term_of(before.index).max(self.decided));
+            return Err(self.log.before_term_of(before.index).max(self.commit_index));
         }
         let matched = before.index + entries.len() as u64;
         for entry in entries.into_iter().filter(|entry| entry.at.index > base) {
             let index = entry.at.index;
             match self.log.term_at(index) {
                 Some(term) if term == entry.at.term => continue,
-                Some(_) if index <= self.decided => {
-                    self.work.contradicted = true;
+                Some(_) if index <= self.commit_index => {
+                    self.ready.contradicted = true;
                     return Err(base);
                 }
                 Some(_) => {
-                    self.log.cut_from(index);
-                    self.written = self.written.min(index - 1);
-                    self.saved = self.saved.min(index - 1);
+                    self.log.truncate_from(index);
+                    self.written_index = self.written_index.min(index - 1);
+                    self.persisted_index = self.persisted_index.min(index - 1);
                 }
                 None => {}
             }

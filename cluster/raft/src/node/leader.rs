@@ -12,35 +12,35 @@ use crate::message::{Content, Entry, Group, Index, Kind, Message, Position};
 /// How much of the log a message carries, unless a single entry has more.
 const MESSAGE_BYTES: usize = 1 << 20;
 /// Messages with entries that are on their way to a node.
-const MESSAGES_SENT_MAX: usize = 16;
+const IN_FLIGHT_MAX: usize = 16;
 
 /// Why the nodes of a log are not changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     #[error("this node does not lead")]
-    NotLeading,
+    NotLeader,
     #[error("another change is under way")]
     Busy,
     #[error("only one voter can be added or removed at a time")]
-    TooMuch,
+    TooManyVoters,
 }
 
 /// What a leader keeps in mind.
 #[derive(Debug, Clone)]
-pub(crate) struct Leading {
+pub(crate) struct LeaderState {
     /// The first entry of its term.
-    begun: Index,
-    peers: BTreeMap<Uuid, Peer>,
+    term_start: Index,
+    peers: BTreeMap<Uuid, Progress>,
     /// Counts the times that it has asked the others whether it still leads.
     round: u64,
     /// The last of them that most have answered.
     confirmed: u64,
-    reads: VecDeque<Read>,
+    reads: VecDeque<PendingRead>,
 }
 
 /// A read that waits for a round.
 #[derive(Debug, Clone)]
-struct Read {
+struct PendingRead {
     round: u64,
     index: Index,
     /// Another node that asked.
@@ -50,79 +50,79 @@ struct Read {
 
 /// Another node, as the leader sees it.
 #[derive(Debug, Clone)]
-struct Peer {
+struct Progress {
     /// Up to where it has the leader's log, for sure.
     matched: Index,
     /// What it is sent next.
     next: Index,
     /// The last entries of messages on their way.
-    sent: VecDeque<Index>,
+    in_flight: VecDeque<Index>,
     /// Whether it is not known yet where its log and the leader's part: one message at a time then.
-    is_probed: bool,
+    is_probing: bool,
     /// Whether it is to hear something even if there is nothing new.
     is_due: bool,
-    heard: Instant,
+    last_contact: Instant,
     /// The last round that it has answered.
     round: u64,
 }
 
-impl Peer {
+impl Progress {
     fn new(now: Instant, last: Index) -> Self {
         Self {
             matched: 0,
             next: last + 1,
-            sent: VecDeque::new(),
-            is_probed: true,
+            in_flight: VecDeque::new(),
+            is_probing: true,
             is_due: true,
-            heard: now,
+            last_contact: now,
             round: 0,
         }
     }
 
-    fn takes_more(&self) -> bool {
-        self.sent.len() < if self.is_probed { 1 } else { MESSAGES_SENT_MAX }
+    fn can_send(&self) -> bool {
+        self.in_flight.len() < if self.is_probing { 1 } else { IN_FLIGHT_MAX }
     }
 }
 
-impl Leading {
-    pub(crate) fn reached(&self) -> Vec<(Uuid, Index)> {
+impl LeaderState {
+    pub(crate) fn match_indexes(&self) -> Vec<(Uuid, Index)> {
         self.peers.iter().map(|(node, peer)| (*node, peer.matched)).collect()
     }
 
     /// Has all others hear something.
-    fn call_all(&mut self) {
+    fn schedule_heartbeats(&mut self) {
         self.peers.values_mut().for_each(|peer| peer.is_due = true);
     }
 }
 
 impl Raft {
     /// Begins to lead the term for which most have voted for this node.
-    pub(crate) fn lead(&mut self, now: Instant) {
+    pub(crate) fn become_leader(&mut self, now: Instant) {
         let last = self.log.last().index;
         let others = self.group().others(self.own);
-        let peers = others.map(|node| (node, Peer::new(now, last))).collect();
+        let peers = others.map(|node| (node, Progress::new(now, last))).collect();
         let reads = VecDeque::new();
-        let leading = Leading { begun: last + 1, peers, round: 0, confirmed: 0, reads };
-        self.role = Role::Leading(leading);
+        let state = LeaderState { term_start: last + 1, peers, round: 0, confirmed: 0, reads };
+        self.role = Role::Leader(state);
         self.leader = Some(self.own);
-        self.deadline = now + self.config.beat_interval;
-        self.append(Content::Begin);
+        self.deadline = now + self.config.heartbeat_interval;
+        self.append(Content::NoOp);
     }
 
-    pub(crate) fn stop_leading(&mut self, now: Instant) {
-        self.role = Role::Following;
+    pub(crate) fn step_down(&mut self, now: Instant) {
+        self.role = Role::Follower;
         self.leader = None;
-        self.wait_for_leader(now);
+        self.reset_election_timer(now);
     }
 
     /// Appends commands and returns the position of the first. Each is decided when it comes back among the
-    /// [`Work`](crate::node::Work) with its position; another entry there says that it never will be. `None`
+    /// [`Ready`](crate::node::Ready) with its position; another entry there says that it never will be. `None`
     /// where this node does not lead.
     pub fn propose(&mut self, commands: Vec<Bytes>) -> Option<Position> {
-        if !self.leads() {
+        if !self.is_leader() {
             return None;
         }
-        let first = Position { term: self.ballot.term, index: self.log.last().index + 1 };
+        let first = Position { term: self.hard_state.term, index: self.log.last().index + 1 };
         for command in commands {
             self.append(Content::Command(command));
         }
@@ -134,56 +134,59 @@ impl Raft {
     /// # Errors
     /// See [`ChangeError`].
     pub fn change_group(&mut self, now: Instant, group: Group) -> Result<(), ChangeError> {
-        let Role::Leading(leading) = &self.role else { return Err(ChangeError::NotLeading) };
+        let Role::Leader(state) = &self.role else { return Err(ChangeError::NotLeader) };
         let (before, since) = self.log.group();
-        if since > self.decided || leading.begun > self.decided {
+        if since > self.commit_index || state.term_start > self.commit_index {
             return Err(ChangeError::Busy);
         }
         if before.voters.symmetric_difference(&group.voters).count() > 1 || group.voters.is_empty()
         {
-            return Err(ChangeError::TooMuch);
+            return Err(ChangeError::TooManyVoters);
         }
         self.append(Content::Group(group));
         let (last, others) = (self.log.last().index, self.group().others(self.own));
         let others: Vec<_> = others.collect();
-        if let Role::Leading(leading) = &mut self.role {
-            leading.peers.retain(|node, _| others.contains(node));
+        if let Role::Leader(state) = &mut self.role {
+            state.peers.retain(|node, _| others.contains(node));
             for node in others {
-                leading.peers.entry(node).or_insert_with(|| Peer::new(now, last));
+                state.peers.entry(node).or_insert_with(|| Progress::new(now, last));
             }
         }
-        self.deadline = self.deadline.min(now + self.config.beat_interval);
+        self.deadline = self.deadline.min(now + self.config.heartbeat_interval);
         Ok(())
     }
 
     /// Has the voter lead that is the furthest. It may not come to that.
-    pub fn hand_over(&mut self) {
-        let Role::Leading(leading) = &self.role else { return };
+    pub fn transfer_leadership(&mut self) {
+        let Role::Leader(state) = &self.role else { return };
         let voters = &self.log.group().0.voters;
-        let others = leading.peers.iter().filter(|(node, _)| voters.contains(node));
-        let next = others.max_by_key(|(_, peer)| (peer.matched, peer.heard));
+        let others = state.peers.iter().filter(|(node, _)| voters.contains(node));
+        let next = others.max_by_key(|(_, peer)| (peer.matched, peer.last_contact));
         if let Some(next) = next.map(|(node, _)| *node) {
-            self.send(next, Kind::TakeOver);
+            self.send(next, Kind::TimeoutNow);
         }
     }
 
     /// Tells all others that this node leads, unless most have not been heard of: then it does not.
-    pub(crate) fn beat(&mut self, now: Instant) {
-        let Role::Leading(leading) = &mut self.role else { return };
-        let (own, patience) = (self.own, self.config.patience);
+    pub(crate) fn heartbeat(&mut self, now: Instant) {
+        let Role::Leader(state) = &mut self.role else { return };
+        let (own, election_timeout) = (self.own, self.config.election_timeout);
         let is_heard = |voter| {
-            let peer = leading.peers.get(&voter);
-            u64::from(voter == own || peer.is_some_and(|peer| now.since(peer.heard) < patience))
+            let peer = state.peers.get(&voter);
+            u64::from(
+                voter == own
+                    || peer.is_some_and(|peer| now.since(peer.last_contact) < election_timeout),
+            )
         };
-        if self.log.group().0.reached(is_heard) == 0 {
-            return self.stop_leading(now);
+        if self.log.group().0.quorum_value(is_heard) == 0 {
+            return self.step_down(now);
         }
-        leading.call_all();
-        self.deadline = now + self.config.beat_interval;
+        state.schedule_heartbeats();
+        self.deadline = now + self.config.heartbeat_interval;
     }
 
     /// Takes the answer to entries.
-    pub(crate) fn appended(
+    pub(crate) fn handle_append_response(
         &mut self,
         now: Instant,
         from: Uuid,
@@ -191,129 +194,129 @@ impl Raft {
         round: u64,
     ) {
         let last = self.log.last().index;
-        let Role::Leading(leading) = &mut self.role else { return };
-        let Some(peer) = leading.peers.get_mut(&from) else { return };
-        peer.heard = now;
+        let Role::Leader(state) = &mut self.role else { return };
+        let Some(peer) = state.peers.get_mut(&from) else { return };
+        peer.last_contact = now;
         peer.round = peer.round.max(round);
         match result {
             Ok(matched) => {
                 peer.matched = peer.matched.max(matched.min(last));
                 peer.next = peer.next.max(peer.matched + 1);
-                peer.is_probed = false;
+                peer.is_probing = false;
                 let matched = peer.matched;
-                peer.sent.retain(|last| *last > matched);
+                peer.in_flight.retain(|last| *last > matched);
             }
             Err(behind) => {
                 // Mostly an old answer, if this is less. But a disk may have lost the end of its log.
                 peer.matched = peer.matched.min(behind);
                 peer.next = behind.min(last) + 1;
-                peer.is_probed = true;
-                peer.sent.clear();
+                peer.is_probing = true;
+                peer.in_flight.clear();
             }
         }
-        self.decide(now);
-        self.confirm();
+        self.advance_commit_index(now);
+        self.confirm_reads();
     }
 
     /// Finds out up to where most have the log.
-    pub(crate) fn decide(&mut self, now: Instant) {
-        let Role::Leading(leading) = &self.role else { return };
-        let (own, saved) = (self.own, self.saved);
+    pub(crate) fn advance_commit_index(&mut self, now: Instant) {
+        let Role::Leader(state) = &self.role else { return };
+        let (own, saved) = (self.own, self.persisted_index);
         let matched = |voter| {
-            let peer = leading.peers.get(&voter);
+            let peer = state.peers.get(&voter);
             if voter == own { saved } else { peer.map_or(0, |peer| peer.matched) }
         };
         let (group, since) = self.log.group();
-        let reached = group.reached(matched);
+        let reached = group.quorum_value(matched);
         // Entries of earlier terms are decided by one of this.
-        if reached < leading.begun || reached <= self.decided {
+        if reached < state.term_start || reached <= self.commit_index {
             return;
         }
-        self.decided = reached;
+        self.commit_index = reached;
         if since <= reached && !group.voters.contains(&own) {
             // The others know by then, or will find out.
-            self.stop_leading(now);
+            self.step_down(now);
         } else {
-            self.confirm();
+            self.confirm_reads();
         }
     }
 
     /// Has a read wait until it is sure that nobody else leads meanwhile.
-    pub(crate) fn read_for(&mut self, from: Option<Uuid>, number: u64) {
-        let decided = self.decided;
-        let Role::Leading(leading) = &mut self.role else { return };
+    pub(crate) fn queue_read(&mut self, from: Option<Uuid>, number: u64) {
+        let commit_index = self.commit_index;
+        let Role::Leader(state) = &mut self.role else { return };
         // Until its first entry is decided, a leader does not know what is.
-        let index = decided.max(leading.begun);
-        let round = leading.round + 1;
-        leading.reads.push_back(Read { round, index, from, number });
-        self.confirm();
+        let index = commit_index.max(state.term_start);
+        let round = state.round + 1;
+        state.reads.push_back(PendingRead { round, index, from, number });
+        self.confirm_reads();
     }
 
     /// Answers reads whose round most have answered, and begins the next round if any wait for one.
-    fn confirm(&mut self) {
-        let Role::Leading(leading) = &mut self.role else { return };
-        let (own, round) = (self.own, leading.round);
-        let answered = |leading: &Leading, voter| {
-            let peer = leading.peers.get(&voter);
+    fn confirm_reads(&mut self) {
+        let Role::Leader(state) = &mut self.role else { return };
+        let (own, round) = (self.own, state.round);
+        let answered = |state: &LeaderState, voter| {
+            let peer = state.peers.get(&voter);
             if voter == own { u64::MAX } else { peer.map_or(0, |peer| peer.round) }
         };
         let mut answers = Vec::new();
         loop {
-            let confirmed = self.log.group().0.reached(|voter| answered(leading, voter));
-            leading.confirmed = confirmed.min(leading.round);
-            while let Some(read) = leading.reads.front()
-                && read.round <= leading.confirmed
+            let confirmed = self.log.group().0.quorum_value(|voter| answered(state, voter));
+            state.confirmed = confirmed.min(state.round);
+            while let Some(read) = state.reads.front()
+                && read.round <= state.confirmed
             {
-                answers.extend(leading.reads.pop_front());
+                answers.extend(state.reads.pop_front());
             }
-            let waits = leading.reads.back().is_some_and(|read| read.round > leading.round);
-            if !waits || leading.confirmed < leading.round {
+            let waits = state.reads.back().is_some_and(|read| read.round > state.round);
+            if !waits || state.confirmed < state.round {
                 break;
             }
-            leading.round += 1;
+            state.round += 1;
         }
-        if leading.round > round {
-            leading.call_all();
+        if state.round > round {
+            state.schedule_heartbeats();
         }
-        for Read { index, from, number, .. } in answers {
+        for PendingRead { index, from, number, .. } in answers {
             match from {
-                Some(node) => self.send(node, Kind::Read { read: number, index }),
-                None => self.work.reads.push((number, index)),
+                Some(node) => self.send(node, Kind::ReadIndexResponse { read: number, index }),
+                None => self.ready.reads.push((number, index)),
             }
         }
     }
 
     /// Sends the others what they lack.
-    pub(crate) fn spread(&mut self) {
-        let Role::Leading(leading) = &mut self.role else { return };
-        let (term, committed, round) = (self.ballot.term, self.decided, leading.round);
-        let (log, messages) = (&self.log, &mut self.work.messages);
-        for (node, peer) in &mut leading.peers {
+    pub(crate) fn replicate(&mut self) {
+        let Role::Leader(state) = &mut self.role else { return };
+        let (term, committed, round) = (self.hard_state.term, self.commit_index, state.round);
+        let (log, messages) = (&self.log, &mut self.ready.messages);
+        for (node, peer) in &mut state.peers {
             let mut is_due = std::mem::take(&mut peer.is_due);
-            if is_due && peer.is_probed {
+            if is_due && peer.is_probing {
                 // What was sent may be lost.
-                peer.sent.clear();
+                peer.in_flight.clear();
             }
             let mut send = |kind| messages.push((*node, Message { term, kind }));
             loop {
                 let Some(before) = log.term_at(peer.next - 1) else {
                     if is_due {
-                        send(Kind::Behind { round });
+                        send(Kind::SnapshotRequired { round });
                     }
                     break;
                 };
                 let more =
-                    if peer.takes_more() { log.some(peer.next, MESSAGE_BYTES) } else { vec![] };
+                    if peer.can_send() { log.batch(peer.next, MESSAGE_BYTES) } else { vec![] };
                 let last = more.last().map(|entry| entry.at.index);
                 if last.is_none() && !is_due {
                     break;
                 }
                 is_due = false;
                 let before = Position { term: before, index: peer.next - 1 };
-                send(Kind::Append { before, entries: more, committed, round });
+                send(Kind::AppendEntries { before, entries: more, committed, round });
                 let Some(last) = last else { break };
-                peer.sent.push_back(last);
-                if !peer.is_probed {
+                peer.in_flight.push_back(last);
+                if !peer.is_probing {
                     peer.next = last + 1;
                 }
             }
@@ -321,7 +324,7 @@ impl Raft {
     }
 
     fn append(&mut self, content: Content) {
-        let at = Position { term: self.ballot.term, index: self.log.last().index + 1 };
+        let at = Position { term: self.hard_state.term, index: self.log.last().index + 1 };
         self.log.push(Entry { at, content });
     }
 }

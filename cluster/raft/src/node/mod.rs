@@ -15,31 +15,34 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
-use self::candidate::Votes;
+use self::candidate::Election;
 pub use self::leader::ChangeError;
-use self::leader::Leading;
-use crate::log::Entries;
+use self::leader::LeaderState;
+use crate::log::RaftLog;
 use crate::message::{Entry, Group, Index, Kind, Message, Position, Term};
 
 /// Times of the protocol.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Time between two signs of life of a leader. Default 150 ms.
-    pub(crate) beat_interval: Duration,
+    pub(crate) heartbeat_interval: Duration,
     /// How long a leader may be silent, at least, before another is elected; at most twice as long. Default
     /// 1 s: so long a leader may stand still.
-    pub(crate) patience: Duration,
+    pub(crate) election_timeout: Duration,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { beat_interval: Duration::from_millis(150), patience: Duration::from_secs(1) }
+        Self {
+            heartbeat_interval: Duration::from_millis(150),
+            election_timeout: Duration::from_secs(1),
+        }
     }
 }
 
 /// What a node has promised, which it must not forget.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Ballot {
+pub struct HardState {
     /// The newest term that it knows of.
     pub term: Term,
     /// Whom it voted for in that.
@@ -48,8 +51,8 @@ pub struct Ballot {
 
 /// What a node finds on its disk.
 #[derive(Debug, Clone)]
-pub struct Saved {
-    pub ballot: Ballot,
+pub struct PersistentState {
+    pub hard_state: HardState,
     /// Up to where a snapshot covers the log.
     pub base: Position,
     /// Who decided at that place.
@@ -60,18 +63,18 @@ pub struct Saved {
 
 /// What is to be done, in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Work {
+pub struct Ready {
     /// To be sent; it may get lost, come twice or out of order.
     pub messages: Vec<(Uuid, Message)>,
     /// To be saved durably, together with `entries`.
-    pub ballot: Option<Ballot>,
+    pub hard_state: Option<HardState>,
     /// They take the place of all that were saved from the first of them on.
     pub entries: Vec<Entry>,
     /// To be sent once all of that is saved.
-    pub promises: Vec<(Uuid, Message)>,
+    pub persisted_messages: Vec<(Uuid, Message)>,
     /// They are decided, and follow those of the time before. This node has saved them, so they need not wait for
     /// what stands above.
-    pub decided: Vec<Entry>,
+    pub committed: Vec<Entry>,
     /// Reads, by their numbers, that can be answered when all up to an entry has been taken in.
     pub reads: Vec<(u64, Index)>,
     /// A node whose snapshot is needed; see [`Raft::restore`].
@@ -80,7 +83,7 @@ pub struct Work {
     pub contradicted: bool,
 }
 
-impl Work {
+impl Ready {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -88,9 +91,9 @@ impl Work {
 
 #[derive(Debug, Clone)]
 enum Role {
-    Following,
-    Asking(Votes),
-    Leading(Leading),
+    Follower,
+    Candidate(Election),
+    Leader(LeaderState),
 }
 
 /// One node of a log.
@@ -99,31 +102,31 @@ pub struct Raft {
     config: Config,
     random: Xoshiro256PlusPlus,
     own: Uuid,
-    ballot: Ballot,
-    log: Entries,
+    hard_state: HardState,
+    log: RaftLog,
     role: Role,
     leader: Option<Uuid>,
     /// When the leader was heard last.
-    heard: Instant,
+    last_contact: Instant,
     /// When there is something to do unless something comes.
     deadline: Instant,
     /// All up to here are decided,
-    decided: Index,
+    commit_index: Index,
     /// were handed out as such,
-    handed_out: Index,
+    applied_index: Index,
     /// were given to be saved,
-    written: Index,
+    written_index: Index,
     /// and are saved.
-    saved: Index,
-    work: Work,
+    persisted_index: Index,
+    ready: Ready,
 }
 
 impl Raft {
     /// Goes on with what was saved. `seed` decides whatever is left to chance. Where this is the only voter
     /// it leads at once.
-    pub fn new(config: Config, own: Uuid, saved: Saved, now: Instant, seed: u64) -> Self {
-        let Saved { ballot, base, group, entries } = saved;
-        let mut log = Entries::new(base, group);
+    pub fn new(config: Config, own: Uuid, saved: PersistentState, now: Instant, seed: u64) -> Self {
+        let PersistentState { hard_state, base, group, entries } = saved;
+        let mut log = RaftLog::new(base, group);
         for entry in entries {
             log.push(entry);
         }
@@ -132,21 +135,21 @@ impl Raft {
             config,
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             own,
-            ballot,
+            hard_state,
             log,
-            role: Role::Following,
+            role: Role::Follower,
             leader: None,
-            heard: Instant::MIN,
+            last_contact: Instant::MIN,
             deadline: now,
-            decided: base.index,
-            handed_out: base.index,
-            written: last,
-            saved: last,
-            work: Work::default(),
+            commit_index: base.index,
+            applied_index: base.index,
+            written_index: last,
+            persisted_index: last,
+            ready: Ready::default(),
         };
-        raft.wait_for_leader(now);
+        raft.reset_election_timer(now);
         if raft.is_alone() {
-            raft.ask_for_votes(now, false);
+            raft.campaign(now, false);
         }
         raft
     }
@@ -157,12 +160,12 @@ impl Raft {
     }
 
     /// Tells whether the node leads.
-    pub fn leads(&self) -> bool {
-        matches!(self.role, Role::Leading(_))
+    pub fn is_leader(&self) -> bool {
+        matches!(self.role, Role::Leader(_))
     }
 
-    pub fn ballot(&self) -> Ballot {
-        self.ballot
+    pub fn hard_state(&self) -> HardState {
+        self.hard_state
     }
 
     /// Returns who decides, as far as this node knows.
@@ -185,7 +188,7 @@ impl Raft {
     }
 
     /// Returns the entries behind one.
-    pub fn behind(&self, index: Index) -> Vec<Entry> {
+    pub fn entries_after(&self, index: Index) -> Vec<Entry> {
         self.log.range(index + 1, Index::MAX)
     }
 
@@ -195,16 +198,16 @@ impl Raft {
     }
 
     /// Returns up to where each of the others has the log, as far as a leader knows.
-    pub fn reached(&self) -> Vec<(Uuid, Index)> {
+    pub fn match_indexes(&self) -> Vec<(Uuid, Index)> {
         match &self.role {
-            Role::Leading(leading) => leading.reached(),
+            Role::Leader(state) => state.match_indexes(),
             _ => Vec::new(),
         }
     }
 
     /// Returns when [`handle_timeout`](Self::handle_timeout) is due.
     pub fn next_timeout(&self) -> Instant {
-        if self.is_alone() && self.leads() { Instant::MAX } else { self.deadline }
+        if self.is_alone() && self.is_leader() { Instant::MAX } else { self.deadline }
     }
 
     /// Does what is due.
@@ -213,118 +216,128 @@ impl Raft {
             return;
         }
         match &self.role {
-            Role::Leading(_) => self.beat(now),
-            _ => self.ask_for_votes(now, true),
+            Role::Leader(_) => self.heartbeat(now),
+            _ => self.campaign(now, true),
         }
     }
 
     /// Takes a message of another node.
     pub fn handle_message(&mut self, now: Instant, from: Uuid, message: Message) {
         let Message { term, kind } = message;
-        if term > self.ballot.term {
-            self.set_ballot(Ballot { term, vote: None });
-            self.stop_leading(now);
+        if term > self.hard_state.term {
+            self.set_hard_state(HardState { term, vote: None });
+            self.step_down(now);
         }
-        let is_old = term < self.ballot.term;
+        let is_stale = term < self.hard_state.term;
         match kind {
-            Kind::Ask { preliminary, last } => {
-                self.asked_for_vote(now, from, is_old, preliminary, last);
+            Kind::RequestVote { pre_vote, last } => {
+                self.handle_request_vote(now, from, is_stale, pre_vote, last);
             }
             // It learns from the answer that its term is over.
-            Kind::Append { round, .. } | Kind::Behind { round } if is_old => {
+            Kind::AppendEntries { round, .. } | Kind::SnapshotRequired { round } if is_stale => {
                 let last = self.log.last().index;
-                self.promise(from, Kind::Appended { result: Err(last), round });
+                self.send_after_persist(
+                    from,
+                    Kind::AppendEntriesResponse { result: Err(last), round },
+                );
             }
-            _ if is_old => {}
-            Kind::Vote { preliminary, granted } => self.voted(now, from, preliminary, granted),
-            Kind::Append { before, entries, committed, round } => {
-                self.follow(now, from);
-                let result = self.take(before, entries);
+            _ if is_stale => {}
+            Kind::RequestVoteResponse { pre_vote, granted } => {
+                self.handle_vote(now, from, pre_vote, granted)
+            }
+            Kind::AppendEntries { before, entries, committed, round } => {
+                self.become_follower(now, from);
+                let result = self.append_entries(before, entries);
                 if let Ok(matched) = result {
-                    self.decided = self.decided.max(committed.min(matched));
+                    self.commit_index = self.commit_index.max(committed.min(matched));
                 }
-                self.promise(from, Kind::Appended { result, round });
+                self.send_after_persist(from, Kind::AppendEntriesResponse { result, round });
             }
-            Kind::Behind { round } => {
-                self.follow(now, from);
-                self.work.fetch = Some(from);
+            Kind::SnapshotRequired { round } => {
+                self.become_follower(now, from);
+                self.ready.fetch = Some(from);
                 let last = self.log.last().index;
-                self.promise(from, Kind::Appended { result: Err(last), round });
+                self.send_after_persist(
+                    from,
+                    Kind::AppendEntriesResponse { result: Err(last), round },
+                );
             }
-            Kind::Appended { result, round } => self.appended(now, from, result, round),
-            Kind::AskRead { read } => self.read_for(Some(from), read),
-            Kind::Read { read, index } => self.work.reads.push((read, index)),
-            Kind::TakeOver => self.ask_for_votes(now, false),
+            Kind::AppendEntriesResponse { result, round } => {
+                self.handle_append_response(now, from, result, round)
+            }
+            Kind::ReadIndex { read } => self.queue_read(Some(from), read),
+            Kind::ReadIndexResponse { read, index } => self.ready.reads.push((read, index)),
+            Kind::TimeoutNow => self.campaign(now, false),
         }
     }
 
     /// Asks up to where the log has to be known for a read that begins now. Where no answer comes among the
-    /// [`Work`], messages were lost or nobody leads, and the read is to be tried again.
+    /// [`Ready`], messages were lost or nobody leads, and the read is to be tried again.
     pub fn read(&mut self, read: u64) {
         match self.leader {
-            Some(leader) if leader != self.own => self.send(leader, Kind::AskRead { read }),
-            _ => self.read_for(None, read),
+            Some(leader) if leader != self.own => self.send(leader, Kind::ReadIndex { read }),
+            _ => self.queue_read(None, read),
         }
     }
 
     /// Returns what is to be done now.
-    pub fn take_work(&mut self) -> Work {
-        self.spread();
-        let mut work = std::mem::take(&mut self.work);
-        work.entries = self.log.range(self.written + 1, Index::MAX);
-        self.written = self.log.last().index;
+    pub fn take_ready(&mut self) -> Ready {
+        self.replicate();
+        let mut ready = std::mem::take(&mut self.ready);
+        ready.entries = self.log.range(self.written_index + 1, Index::MAX);
+        self.written_index = self.log.last().index;
         // What only others have saved comes once this node has, too.
-        let known = self.decided.min(self.saved);
-        work.decided = self.log.range(self.handed_out + 1, known);
-        self.handed_out = self.handed_out.max(known);
-        work
+        let known = self.commit_index.min(self.persisted_index);
+        ready.committed = self.log.range(self.applied_index + 1, known);
+        self.applied_index = self.applied_index.max(known);
+        ready
     }
 
-    /// Hears that all that was to be saved of the last [`Work`] is.
-    pub fn saved(&mut self, now: Instant) {
-        self.saved = self.written;
-        self.decide(now);
+    /// Hears that all that was to be saved of the last [`Ready`] is.
+    pub fn on_persisted(&mut self, now: Instant) {
+        self.persisted_index = self.written_index;
+        self.advance_commit_index(now);
     }
 
     /// Takes a snapshot in the place of all up to a position. Entries behind it stay if they follow on it.
     pub fn restore(&mut self, base: Position, group: Group) {
-        if base.index <= self.handed_out {
+        if base.index <= self.applied_index {
             return;
         }
         if self.log.term_at(base.index) == Some(base.term) {
-            self.log.forget_up_to(base.index);
+            self.log.compact_to(base.index);
         } else {
-            self.log = Entries::new(base, group);
-            (self.written, self.saved) = (base.index, base.index);
+            self.log = RaftLog::new(base, group);
+            (self.written_index, self.persisted_index) = (base.index, base.index);
         }
-        self.handed_out = base.index;
-        self.decided = self.decided.max(base.index);
-        self.saved = self.saved.max(base.index);
-        self.written = self.written.max(base.index);
+        self.applied_index = base.index;
+        self.commit_index = self.commit_index.max(base.index);
+        self.persisted_index = self.persisted_index.max(base.index);
+        self.written_index = self.written_index.max(base.index);
     }
 
     /// Keeps no entries up to one that was handed out. Nodes that need them need a snapshot.
-    pub(crate) fn forget_up_to(&mut self, index: Index) {
-        if index <= self.handed_out && index > self.log.base().index {
-            self.log.forget_up_to(index);
+    pub(crate) fn compact_to(&mut self, index: Index) {
+        if index <= self.applied_index && index > self.log.base().index {
+            self.log.compact_to(index);
         }
     }
 
     /// Keeps of what was handed out no more than some bytes. Nodes that need more need a snapshot.
-    pub fn forget_all_but(&mut self, kept_bytes: usize) {
+    pub fn compact(&mut self, kept_bytes: usize) {
         if let Some(index) = self.log.excess(kept_bytes) {
-            self.forget_up_to(index.min(self.handed_out));
+            self.compact_to(index.min(self.applied_index));
         }
     }
 
-    /// Takes entries back that could not be saved, as if they had never come; the promises of their [`Work`] are not to
+    /// Takes entries back that could not be saved, as if they had never come; the promises of their [`Ready`] are not to
     /// be sent. A leader whose entries others may have leads no more, so that it gives their places to no others.
-    pub fn withdraw(&mut self, now: Instant) {
-        if self.leads() && !self.is_alone() {
-            self.stop_leading(now);
+    pub fn discard_unpersisted(&mut self, now: Instant) {
+        if self.is_leader() && !self.is_alone() {
+            self.step_down(now);
         }
-        self.log.cut_from(self.saved + 1);
-        self.written = self.saved;
+        self.log.truncate_from(self.persisted_index + 1);
+        self.written_index = self.persisted_index;
     }
 
     /// Tells whether nobody else has to agree.
@@ -333,27 +346,28 @@ impl Raft {
         group.learners.is_empty() && group.voters.len() == 1 && group.voters.contains(&self.own)
     }
 
-    fn set_ballot(&mut self, ballot: Ballot) {
-        self.ballot = ballot;
-        self.work.ballot = Some(ballot);
+    fn set_hard_state(&mut self, hard_state: HardState) {
+        self.hard_state = hard_state;
+        self.ready.hard_state = Some(hard_state);
     }
 
-    fn wait_for_leader(&mut self, now: Instant) {
-        self.deadline = now + self.config.patience.mul_f64(1.0 + self.random.random::<f64>());
+    fn reset_election_timer(&mut self, now: Instant) {
+        self.deadline =
+            now + self.config.election_timeout.mul_f64(1.0 + self.random.random::<f64>());
     }
 
     fn message(&self, kind: Kind) -> Message {
-        Message { term: self.ballot.term, kind }
+        Message { term: self.hard_state.term, kind }
     }
 
     fn send(&mut self, to: Uuid, kind: Kind) {
         let message = self.message(kind);
-        self.work.messages.push((to, message));
+        self.ready.messages.push((to, message));
     }
 
     /// Sends what holds only once this node has saved what it knows.
-    fn promise(&mut self, to: Uuid, kind: Kind) {
+    fn send_after_persist(&mut self, to: Uuid, kind: Kind) {
         let message = self.message(kind);
-        self.work.promises.push((to, message));
+        self.ready.persisted_messages.push((to, message));
     }
 }

@@ -82,21 +82,24 @@ struct Cluster {
     steps: Mutex<Steps>,
 }
 
-fn start(own: Uuid, ballot: Ballot, entries: Vec<Entry>) -> Raft {
+fn start(own: Uuid, hard_state: HardState, entries: Vec<Entry>) -> Raft {
     let group = Group { voters: (0..NODES).map(id).collect(), ..Group::default() };
-    let saved = Saved { ballot, base: Position::default(), group, entries };
+    let saved = PersistentState { hard_state, base: Position::default(), group, entries };
     Raft::new(Config::default(), own, saved, NOW, 0)
 }
 
 impl Steps {
     /// Interns a node, less what only says when it times out and whom it asks for reads.
-    fn outcome(&mut self, raft: Raft, sent: Vec<(Uuid, Message)>) -> Outcome {
-        let sent = sent
+    fn outcome(&mut self, raft: Raft, in_flight: Vec<(Uuid, Message)>) -> Outcome {
+        let in_flight = in_flight
             .into_iter()
             .map(|(to, message)| self.messages.key((raft.own, to, message)))
             .collect();
         let random = Xoshiro256PlusPlus::seed_from_u64(0);
-        (self.nodes.key(Raft { random, deadline: NOW, heard: NOW, leader: None, ..raft }), sent)
+        (
+            self.nodes.key(Raft { random, deadline: NOW, last_contact: NOW, leader: None, ..raft }),
+            in_flight,
+        )
     }
 }
 
@@ -117,29 +120,29 @@ impl Cluster {
     /// Returns what an input may lead to: a crash before anything is saved, or all of the work.
     fn step(&self, steps: &mut Steps, node: Key, input: Input) -> Vec<Outcome> {
         let mut raft = steps.nodes.values[node].clone();
-        let vote = raft.ballot.vote.filter(|_| !self.forgets_votes);
-        let crashed = start(raft.own, Ballot { vote, ..raft.ballot }, raft.behind(0));
+        let vote = raft.hard_state.vote.filter(|_| !self.forgets_votes);
+        let crashed = start(raft.own, HardState { vote, ..raft.hard_state }, raft.entries_after(0));
         match input {
-            Input::Timeout if raft.leads() => raft.beat(NOW),
-            Input::Timeout => raft.ask_for_votes(NOW, false),
+            Input::Timeout if raft.is_leader() => raft.heartbeat(NOW),
+            Input::Timeout => raft.campaign(NOW, false),
             Input::Propose => _ = raft.propose(vec![wire::bytes(raft.own)]),
             Input::Deliver(message) => {
                 let (from, _, message) = steps.messages.values[message].clone();
                 raft.handle_message(NOW, from, message);
             }
         }
-        if raft.ballot.term > self.terms || raft.last().index > self.entries {
+        if raft.hard_state.term > self.terms || raft.last().index > self.entries {
             return vec![steps.outcome(crashed, Vec::new())];
         }
-        let (mut work, mut sent) = (raft.take_work(), Vec::new());
-        let crashed = steps.outcome(crashed, work.messages.clone());
-        while !work.is_empty() {
-            assert!(!work.contradicted, "a node was told to undo what it had applied");
-            raft.saved(NOW);
-            sent.extend(work.messages.into_iter().chain(work.promises));
-            work = raft.take_work();
+        let (mut ready, mut in_flight) = (raft.take_ready(), Vec::new());
+        let crashed = steps.outcome(crashed, ready.messages.clone());
+        while !ready.is_empty() {
+            assert!(!ready.contradicted, "a node was told to undo what it had applied");
+            raft.on_persisted(NOW);
+            in_flight.extend(ready.messages.into_iter().chain(ready.persisted_messages));
+            ready = raft.take_ready();
         }
-        vec![crashed, steps.outcome(raft, sent)]
+        vec![crashed, steps.outcome(raft, in_flight)]
     }
 
     /// Tells whether something holds of all nodes, each with every one.
@@ -172,7 +175,7 @@ impl Model for Cluster {
 
     fn init_states(&self) -> Vec<State> {
         let mut steps = self.steps.lock().unwrap();
-        let new = |number| start(id(number), Ballot::default(), Vec::new());
+        let new = |number| start(id(number), HardState::default(), Vec::new());
         let nodes = std::array::from_fn(|number| steps.outcome(new(number), Vec::new()).0);
         let leaders = vec![None; self.terms as usize + 1];
         vec![State { nodes, network: Vec::new(), leaders, applied: Vec::new() }]
@@ -190,9 +193,9 @@ impl Model for Cluster {
                 let outcomes = self.step(steps, node, input);
                 steps.outcomes.insert((node, input), outcomes);
             }
-            for (next, sent) in &steps.outcomes[&(node, input)] {
-                if *next != node || !sent.is_empty() {
-                    let networks = choices([&state.network[..], sent].concat(), self.messages);
+            for (next, in_flight) in &steps.outcomes[&(node, input)] {
+                if *next != node || !in_flight.is_empty() {
+                    let networks = choices([&state.network[..], in_flight].concat(), self.messages);
                     actions.extend(networks.map(|network| (number, input, *next, network)));
                 }
             }
@@ -208,7 +211,7 @@ impl Model for Cluster {
         next.nodes[number] = node;
         let steps = self.steps.lock().unwrap();
         let raft = &steps.nodes.values[node];
-        if raft.leads() {
+        if raft.is_leader() {
             // Symmetry: but for the names of the nodes, each run is one in which 0 is the first to lead, elected by 1.
             if let Input::Deliver(vote) = input
                 && state.leaders.iter().all(Option::is_none)
@@ -216,10 +219,10 @@ impl Model for Cluster {
             {
                 return None;
             }
-            next.leaders[raft.ballot.term as usize].get_or_insert(raft.own);
+            next.leaders[raft.hard_state.term as usize].get_or_insert(raft.own);
         }
-        let new = raft.log.range(next.applied.len() as Index + 1, raft.handed_out);
-        next.applied.extend(new.iter().map(|entry| (entry.at.term, raft.ballot.term)));
+        let new = raft.log.range(next.applied.len() as Index + 1, raft.applied_index);
+        next.applied.extend(new.iter().map(|entry| (entry.at.term, raft.hard_state.term)));
         Some(next)
     }
 
@@ -227,7 +230,8 @@ impl Model for Cluster {
         vec![
             Property::always("election safety", |cluster: &Self, state| {
                 cluster.all(state, |node| {
-                    !node.leads() || state.leaders[node.ballot.term as usize] == Some(node.own)
+                    !node.is_leader()
+                        || state.leaders[node.hard_state.term as usize] == Some(node.own)
                 })
             }),
             Property::always("log matching", |cluster: &Self, state| {
@@ -239,15 +243,16 @@ impl Model for Cluster {
             }),
             Property::always("leader completeness", |cluster: &Self, state| {
                 cluster.all(state, |node| {
-                    !node.leads()
+                    !node.is_leader()
                         || (1..).zip(&state.applied).all(|(index, (term, applied_in))| {
-                            node.ballot.term < *applied_in || node.log.term_at(index) == Some(*term)
+                            node.hard_state.term < *applied_in
+                                || node.log.term_at(index) == Some(*term)
                         })
                 })
             }),
             Property::always("state machine safety", |cluster: &Self, state| {
                 cluster.all(state, |node| {
-                    (1..=node.handed_out)
+                    (1..=node.applied_index)
                         .zip(&state.applied)
                         .all(|(index, (term, _))| node.log.term_at(index) == Some(*term))
                 })

@@ -14,14 +14,14 @@ use rand::{RngExt as _, SeedableRng as _};
 use uuid::Uuid;
 
 use crate::message::{Entry, Group, Index, Message, Position, Term};
-use crate::node::{Ballot, Config, Raft, Saved};
+use crate::node::{Config, HardState, PersistentState, Raft};
 
 /// How long all that runs may take to agree once nothing goes wrong any more.
-const PEACE: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 /// What happens to a node.
 #[derive(Debug)]
-enum What {
+enum Event {
     Timer,
     Message(usize, Message),
     /// The snapshot of another one arrives.
@@ -31,7 +31,7 @@ enum What {
 /// What outlives a crash.
 #[derive(Debug, Clone)]
 struct Disk {
-    saved: Saved,
+    saved: PersistentState,
     /// All entries up to the base: what a snapshot says, without its being one.
     covered: Vec<Entry>,
 }
@@ -42,9 +42,9 @@ struct Node {
     /// `None` while it is down.
     raft: Option<Raft>,
     /// What was taken in, from the first entry on.
-    taken: Vec<Entry>,
+    applied: Vec<Entry>,
     side: u32,
-    stands_still_until: Instant,
+    paused_until: Instant,
     timer: Instant,
 }
 
@@ -52,13 +52,13 @@ struct Node {
 pub struct World {
     now: Instant,
     number: u64,
-    queue: BTreeMap<(Instant, u64), (usize, What)>,
+    queue: BTreeMap<(Instant, u64), (usize, Event)>,
     nodes: Vec<Node>,
     random: StdRng,
     /// How likely things go wrong with a message, or a step.
-    trouble: f64,
+    fault_rate: f64,
     /// What any node has taken in: no other may ever find something else there.
-    decided: Vec<Entry>,
+    committed: Vec<Entry>,
     leaders: BTreeMap<Term, usize>,
     /// Reads under way, with what was decided when they began.
     reads: BTreeMap<u64, Index>,
@@ -82,8 +82,8 @@ impl World {
     /// Makes nodes of which the first `voters` decide.
     pub fn new(seed: u64, nodes: usize, voters: usize) -> Self {
         let group = Group { voters: (0..voters).map(id).collect(), ..Group::default() };
-        let saved = Saved {
-            ballot: Ballot::default(),
+        let saved = PersistentState {
+            hard_state: HardState::default(),
             base: Position::default(),
             group,
             entries: Vec::new(),
@@ -91,9 +91,9 @@ impl World {
         let node = |_| Node {
             disk: Disk { saved: saved.clone(), covered: Vec::new() },
             raft: None,
-            taken: Vec::new(),
+            applied: Vec::new(),
             side: 0,
-            stands_still_until: Instant::MIN,
+            paused_until: Instant::MIN,
             timer: Instant::MAX,
         };
         let mut world = Self {
@@ -102,8 +102,8 @@ impl World {
             queue: BTreeMap::new(),
             nodes: (0..nodes).map(node).collect(),
             random: StdRng::seed_from_u64(seed),
-            trouble: 0.0,
-            decided: Vec::new(),
+            fault_rate: 0.0,
+            committed: Vec::new(),
             leaders: BTreeMap::new(),
             reads: BTreeMap::new(),
             read: 0,
@@ -118,60 +118,60 @@ impl World {
     /// Starts a node with what is on its disk.
     fn start(&mut self, node: usize) {
         let (now, seed) = (self.now, self.random.random());
-        let Node { disk, raft, taken, .. } = &mut self.nodes[node];
-        taken.clone_from(&disk.covered);
+        let Node { disk, raft, applied, .. } = &mut self.nodes[node];
+        applied.clone_from(&disk.covered);
         *raft = Some(Raft::new(Config::default(), id(node), disk.saved.clone(), now, seed));
-        self.work(node);
+        self.drive(node);
     }
 
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Raft, Instant)) {
         let now = self.now;
         let Some(raft) = &mut self.nodes[node].raft else { return };
         change(raft, now);
-        self.work(node);
+        self.drive(node);
     }
 
     /// Does a node's work as its driver does, and may crash in the midst of it.
-    fn work(&mut self, node: usize) {
+    fn drive(&mut self, node: usize) {
         while let Some(raft) = &mut self.nodes[node].raft {
-            let mut work = raft.take_work();
-            if work.is_empty() {
+            let mut ready = raft.take_ready();
+            if ready.is_empty() {
                 break;
             }
-            assert!(!work.contradicted, "node {node} was told another history");
-            self.send_all(node, work.messages);
-            if self.random.random_bool(self.trouble / 50.0) {
+            assert!(!ready.contradicted, "node {node} was told another history");
+            self.send_all(node, ready.messages);
+            if self.random.random_bool(self.fault_rate / 50.0) {
                 self.nodes[node].raft = None;
                 return;
             }
-            let is_full = work.ballot.is_none()
-                && !work.entries.is_empty()
-                && self.random.random_bool(self.trouble / 20.0);
+            let is_full = ready.hard_state.is_none()
+                && !ready.entries.is_empty()
+                && self.random.random_bool(self.fault_rate / 20.0);
             let Node { raft: Some(raft), disk, .. } = &mut self.nodes[node] else { return };
             if is_full && !raft.is_alone() {
-                raft.withdraw(self.now);
-                work.promises.clear();
+                raft.discard_unpersisted(self.now);
+                ready.persisted_messages.clear();
             } else {
-                disk.save(work.ballot, work.entries);
-                raft.saved(self.now);
+                disk.save(ready.hard_state, ready.entries);
+                raft.on_persisted(self.now);
             }
-            self.send_all(node, work.promises);
-            self.take(node, work.decided);
-            for (read, index) in work.reads {
+            self.send_all(node, ready.persisted_messages);
+            self.take(node, ready.committed);
+            for (read, index) in ready.reads {
                 if let Some(least) = self.reads.remove(&read) {
                     assert!(index >= least, "a read at node {node} misses what was decided");
                     self.read_indexes.insert(read, index);
                 }
             }
-            if let Some(leader) = work.fetch {
+            if let Some(leader) = ready.fetch {
                 let at = self.now + self.delay();
-                self.happens(at, node, What::Fetched(place(leader)));
+                self.schedule(at, node, Event::Fetched(place(leader)));
             }
         }
         self.check_leader(node);
         let due = self.nodes[node].raft.as_ref().map_or(Instant::MAX, Raft::next_timeout);
         if due != self.nodes[node].timer && due < Instant::MAX {
-            self.happens(due.max(self.now), node, What::Timer);
+            self.schedule(due.max(self.now), node, Event::Timer);
         }
         self.nodes[node].timer = due;
     }
@@ -179,49 +179,53 @@ impl World {
     /// What one node takes in is what all do.
     fn take(&mut self, node: usize, entries: Vec<Entry>) {
         for entry in entries {
-            let taken = &mut self.nodes[node].taken;
-            let place = taken.len();
+            let applied = &mut self.nodes[node].applied;
+            let place = applied.len();
             assert_eq!(entry.at.index, place as Index + 1, "node {node} leaves something out");
-            taken.push(entry.clone());
-            match self.decided.get(place) {
-                Some(decided) => assert_eq!(*decided, entry, "node {node} has decided otherwise"),
-                None => self.decided.push(entry),
+            applied.push(entry.clone());
+            match self.committed.get(place) {
+                Some(committed) => {
+                    assert_eq!(*committed, entry, "node {node} has decided otherwise")
+                }
+                None => self.committed.push(entry),
             }
         }
     }
 
     /// A term has one leader, and that knows all that was decided.
     fn check_leader(&mut self, node: usize) {
-        let Some(raft) = self.nodes[node].raft.as_ref().filter(|raft| raft.leads()) else { return };
-        let term = raft.ballot().term;
+        let Some(raft) = self.nodes[node].raft.as_ref().filter(|raft| raft.is_leader()) else {
+            return;
+        };
+        let term = raft.hard_state().term;
         let leader = *self.leaders.entry(term).or_insert(node);
         assert_eq!(leader, node, "two lead in term {term}");
-        if let Some(last) = self.decided.last().filter(|last| last.at.term < term) {
+        if let Some(last) = self.committed.last().filter(|last| last.at.term < term) {
             let known = raft.position(last.at.index);
             let is_covered = raft.base() >= last.at.index;
             assert!(is_covered || known == Some(last.at), "leader {node} lacks {:?}", last.at);
         }
     }
 
-    fn happens(&mut self, at: Instant, node: usize, what: What) {
+    fn schedule(&mut self, at: Instant, node: usize, event: Event) {
         self.number += 1;
-        self.queue.insert((at, self.number), (node, what));
+        self.queue.insert((at, self.number), (node, event));
     }
 
     fn delay(&mut self) -> Duration {
-        let slow = self.random.random_bool(self.trouble / 4.0);
+        let slow = self.random.random_bool(self.fault_rate / 4.0);
         Duration::from_micros(self.random.random_range(100..if slow { 800_000 } else { 2_000 }))
     }
 
     fn send_all(&mut self, from: usize, messages: Vec<(Uuid, Message)>) {
         for (to, message) in messages {
             let to = place(to);
-            let times = 1 + usize::from(self.random.random_bool(self.trouble / 4.0));
+            let times = 1 + usize::from(self.random.random_bool(self.fault_rate / 4.0));
             for _ in 0..times {
                 let at = self.now + self.delay();
-                let is_lost = self.random.random_bool(self.trouble);
+                let is_lost = self.random.random_bool(self.fault_rate);
                 if !is_lost && self.nodes[from].side == self.nodes[to].side {
-                    self.happens(at, to, What::Message(from, message.clone()));
+                    self.schedule(at, to, Event::Message(from, message.clone()));
                 }
             }
         }
@@ -232,24 +236,24 @@ impl World {
         while let Some(next) = self.queue.first_entry()
             && next.key().0 <= until
         {
-            let ((at, _), (node, what)) = next.remove_entry();
+            let ((at, _), (node, event)) = next.remove_entry();
             self.now = at;
-            let still_until = self.nodes[node].stands_still_until;
+            let still_until = self.nodes[node].paused_until;
             if still_until > at {
-                self.happens(still_until, node, what);
+                self.schedule(still_until, node, event);
                 continue;
             }
             if self.nodes[node].raft.is_some()
                 && let Some(trace) = &mut self.trace
             {
-                trace.push(format!("{at:?} {node} {what:?}"));
+                trace.push(format!("{at:?} {node} {event:?}"));
             }
-            match what {
-                What::Timer => self.change(node, Raft::handle_timeout),
-                What::Message(from, message) => {
+            match event {
+                Event::Timer => self.change(node, Raft::handle_timeout),
+                Event::Message(from, message) => {
                     self.change(node, |raft, now| raft.handle_message(now, id(from), message));
                 }
-                What::Fetched(from) => self.fetched(node, from),
+                Event::Fetched(from) => self.fetched(node, from),
             }
         }
         self.now = until;
@@ -257,35 +261,37 @@ impl World {
 
     /// A node gets what another has taken in, if that still runs.
     fn fetched(&mut self, node: usize, from: usize) {
-        let Node { raft: Some(raft), taken, side, .. } = &self.nodes[from] else { return };
-        let Some(last) = taken.last().filter(|_| *side == self.nodes[node].side) else { return };
-        let (base, group, covered) = (last.at, raft.group_at(last.at.index).clone(), taken.clone());
-        let Node { disk, raft: Some(raft), taken, .. } = &mut self.nodes[node] else { return };
-        if covered.len() <= taken.len() {
+        let Node { raft: Some(raft), applied, side, .. } = &self.nodes[from] else { return };
+        let Some(last) = applied.last().filter(|_| *side == self.nodes[node].side) else { return };
+        let (base, group, covered) =
+            (last.at, raft.group_at(last.at.index).clone(), applied.clone());
+        let Node { disk, raft: Some(raft), applied, .. } = &mut self.nodes[node] else { return };
+        if covered.len() <= applied.len() {
             return;
         }
         raft.restore(base, group.clone());
-        taken.clone_from(&covered);
+        applied.clone_from(&covered);
         disk.covered = covered;
-        let entries = raft.behind(base.index);
-        disk.saved = Saved { ballot: raft.ballot(), base, group, entries };
-        self.work(node);
+        let entries = raft.entries_after(base.index);
+        disk.saved = PersistentState { hard_state: raft.hard_state(), base, group, entries };
+        self.drive(node);
     }
 
     /// A node writes a snapshot and forgets what it covers.
-    fn shorten(&mut self, node: usize) {
-        let Node { disk, raft: Some(raft), taken, .. } = &mut self.nodes[node] else { return };
-        let Some(base) = taken.last().map(|last| last.at) else { return };
+    fn compact(&mut self, node: usize) {
+        let Node { disk, raft: Some(raft), applied, .. } = &mut self.nodes[node] else { return };
+        let Some(base) = applied.last().map(|last| last.at) else { return };
         let group = raft.group_at(base.index).clone();
-        let entries = raft.behind(base.index);
-        disk.covered.clone_from(taken);
-        disk.saved = Saved { ballot: raft.ballot(), base, group, entries };
-        raft.forget_up_to(base.index);
+        let entries = raft.entries_after(base.index);
+        disk.covered.clone_from(applied);
+        disk.saved = PersistentState { hard_state: raft.hard_state(), base, group, entries };
+        raft.compact_to(base.index);
     }
 
     fn leader(&self) -> Option<usize> {
-        let leads = |node: &usize| self.nodes[*node].raft.as_ref().is_some_and(Raft::leads);
-        let term = |node: &usize| self.nodes[*node].raft.as_ref().map(|raft| raft.ballot().term);
+        let leads = |node: &usize| self.nodes[*node].raft.as_ref().is_some_and(Raft::is_leader);
+        let term =
+            |node: &usize| self.nodes[*node].raft.as_ref().map(|raft| raft.hard_state().term);
         (0..self.nodes.len()).filter(leads).max_by_key(term)
     }
 
@@ -302,7 +308,7 @@ impl World {
     pub fn begin_read(&mut self, node: usize) -> u64 {
         self.read += 1;
         let read = self.read;
-        self.reads.insert(read, self.decided.len() as Index);
+        self.reads.insert(read, self.committed.len() as Index);
         self.change(node, |raft, _| raft.read(read));
         read
     }
@@ -314,11 +320,11 @@ impl World {
 
     /// Returns the entries that a node has applied, from the first on.
     pub fn applied(&self, node: usize) -> &[Entry] {
-        &self.nodes[node].taken
+        &self.nodes[node].applied
     }
 
     /// Does one of the things that people, disks and cables do.
-    pub fn meddle(&mut self) {
+    pub fn inject_fault(&mut self) {
         let node = self.some_node();
         match self.random.random_range(0..100) {
             0..40 => {
@@ -329,7 +335,7 @@ impl World {
             40..60 => _ = self.begin_read(node),
             60..66 => self.nodes[node].raft = None,
             66..78 if self.nodes[node].raft.is_none() => self.start(node),
-            78..82 => self.shorten(node),
+            78..82 => self.compact(node),
             82..85 => {
                 for node in 0..self.nodes.len() {
                     self.nodes[node].side = self.random.random_range(0..2);
@@ -338,11 +344,13 @@ impl World {
             85..88 => self.nodes.iter_mut().for_each(|node| node.side = 0),
             88..90 => {
                 let time = Duration::from_millis(self.random.random_range(10..4000));
-                self.nodes[node].stands_still_until = self.now + time;
+                self.nodes[node].paused_until = self.now + time;
             }
-            90..92 => self.change(node, |raft, _| raft.hand_over()),
+            90..92 => self.change(node, |raft, _| raft.transfer_leadership()),
             92..97 => self.change_group(node),
-            _ => self.trouble = [0.0, 0.05, 0.2].choose(&mut self.random).copied().unwrap_or(0.0),
+            _ => {
+                self.fault_rate = [0.0, 0.05, 0.2].choose(&mut self.random).copied().unwrap_or(0.0)
+            }
         }
     }
 
@@ -365,31 +373,31 @@ impl World {
 
     /// Ends all trouble; then all that belong to the log have to agree, and decide something new.
     pub fn settle(&mut self) {
-        self.trouble = 0.0;
+        self.fault_rate = 0.0;
         for node in 0..self.nodes.len() {
             self.nodes[node].side = 0;
-            self.nodes[node].stands_still_until = Instant::MIN;
+            self.nodes[node].paused_until = Instant::MIN;
             if self.nodes[node].raft.is_none() {
                 self.start(node);
             }
         }
-        self.run(PEACE);
+        self.run(SETTLE_TIME);
         let leader = self.leader().expect("somebody leads");
-        let before = self.decided.len();
+        let before = self.committed.len();
         self.propose(leader, Bytes::from_static(b"last"));
         self.run(Duration::from_secs(1));
-        assert_eq!(self.decided.len(), before + 1, "nothing more is decided");
+        assert_eq!(self.committed.len(), before + 1, "nothing more is decided");
         let group = self.nodes[leader].raft.as_ref().expect("it leads").group().clone();
         for node in group.voters.iter().chain(&group.learners) {
-            assert_eq!(self.nodes[place(*node)].taken, self.decided, "{node} lags behind");
+            assert_eq!(self.nodes[place(*node)].applied, self.committed, "{node} lags behind");
         }
     }
 }
 
 impl Disk {
-    fn save(&mut self, ballot: Option<Ballot>, entries: Vec<Entry>) {
-        let Saved { ballot: saved, base, entries: log, .. } = &mut self.saved;
-        *saved = ballot.unwrap_or(*saved);
+    fn save(&mut self, hard_state: Option<HardState>, entries: Vec<Entry>) {
+        let PersistentState { hard_state: saved, base, entries: log, .. } = &mut self.saved;
+        *saved = hard_state.unwrap_or(*saved);
         if let Some(first) = entries.first() {
             log.truncate((first.at.index - base.index - 1) as usize);
             log.extend(entries);

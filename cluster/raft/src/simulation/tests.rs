@@ -13,7 +13,7 @@ fn run(seed: u64, trace: Option<Vec<String>>) -> Option<Vec<String>> {
     while world.now < until {
         let pause = Duration::from_millis(world.random.random_range(0..200));
         world.run(pause);
-        world.meddle();
+        world.inject_fault();
     }
     world.settle();
     world.trace

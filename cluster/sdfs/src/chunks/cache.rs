@@ -17,7 +17,7 @@ pub(crate) struct ByteCache<K: Hash + Eq> {
 
 /// What a cache has been good for.
 #[derive(Debug, Clone, Copy)]
-pub struct CacheFigures {
+pub struct CacheStats {
     pub hits: u64,
     /// Chunks that had to be read.
     pub misses: u64,
@@ -64,8 +64,8 @@ impl<K: Hash + Eq + Copy> ByteCache<K> {
         }
     }
 
-    pub(crate) fn figures(&self) -> CacheFigures {
-        CacheFigures { hits: self.hits, misses: self.misses, held_bytes: self.held_bytes() as u64 }
+    pub(crate) fn stats(&self) -> CacheStats {
+        CacheStats { hits: self.hits, misses: self.misses, held_bytes: self.held_bytes() as u64 }
     }
 
     pub(crate) fn held_bytes(&self) -> usize {

@@ -26,7 +26,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How sure a node is to make that it has a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Proof {
+pub(crate) enum Verification {
     /// Its inventory says so.
     Listed,
     /// It has just been [confirmed](ChunkStore::confirm).
@@ -35,7 +35,7 @@ pub(crate) enum Proof {
 
 /// What is asked of a node about its own disk.
 #[async_trait]
-pub(crate) trait Holder: Send + Sync {
+pub(crate) trait ChunkEndpoint: Send + Sync {
     /// Stores a chunk durably.
     async fn put(&self, id: ChunkId, content: Bytes) -> Result<()>;
 
@@ -43,7 +43,11 @@ pub(crate) trait Holder: Send + Sync {
     async fn get(&self, id: ChunkId) -> Result<Bytes>;
 
     /// Returns those of some chunks that it has.
-    async fn which(&self, ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>>;
+    async fn filter_stored(
+        &self,
+        ids: Vec<ChunkId>,
+        verification: Verification,
+    ) -> Result<Vec<ChunkId>>;
 }
 
 /// The way to other nodes.
@@ -51,22 +55,22 @@ pub(crate) trait Nodes: Debug + Send + Sync {
     /// Returns those that are believed to answer.
     fn reachable(&self) -> BTreeSet<Uuid>;
 
-    fn holder(&self, node: Uuid) -> Result<Arc<dyn Holder>>;
+    fn endpoint(&self, node: Uuid) -> Result<Arc<dyn ChunkEndpoint>>;
 }
 
 /// The disk of this node.
 #[derive(Debug)]
-pub(crate) struct Shelf {
+pub(crate) struct LocalEndpoint {
     pub(super) node: Uuid,
     pub(super) store: Arc<ChunkStore>,
     pub(super) threads: Threads,
     /// Whether it takes nothing any more.
     pub(super) is_leaving: AtomicBool,
     /// Rung when there is something to tidy up.
-    pub(super) bell: Notify,
+    pub(super) wakeup: Notify,
 }
 
-impl Shelf {
+impl LocalEndpoint {
     /// Tells whether it has a chunk, as far as is known without looking.
     pub(super) fn holds(&self, id: &ChunkId) -> bool {
         self.store.held().get(id.as_bytes()).is_some()
@@ -82,7 +86,7 @@ impl Shelf {
 }
 
 #[async_trait]
-impl Holder for Shelf {
+impl ChunkEndpoint for LocalEndpoint {
     async fn put(&self, id: ChunkId, content: Bytes) -> Result<()> {
         if self.is_leaving.load(Ordering::Relaxed) {
             return Err(FsError::unavailable(format!("node {} is leaving", self.node)));
@@ -96,21 +100,25 @@ impl Holder for Shelf {
         }
         let read = self.blocking(move |store| store.read(&id)).await;
         if !self.holds(&id) {
-            self.bell.notify_one();
+            self.wakeup.notify_one();
         }
         read
     }
 
-    async fn which(&self, mut ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>> {
+    async fn filter_stored(
+        &self,
+        mut ids: Vec<ChunkId>,
+        verification: Verification,
+    ) -> Result<Vec<ChunkId>> {
         ids.retain(|id| self.holds(id));
         let listed = ids.len();
-        if proof == Proof::Read {
+        if verification == Verification::Read {
             ids = self
                 .blocking(|store| Ok(ids.into_iter().filter(|id| store.confirm(id)).collect()))
                 .await?;
         }
         if ids.len() < listed {
-            self.bell.notify_one();
+            self.wakeup.notify_one();
         }
         Ok(ids)
     }
@@ -121,35 +129,41 @@ impl Nodes for Peers {
         self.alive().into_keys().collect()
     }
 
-    fn holder(&self, node: Uuid) -> Result<Arc<dyn Holder>> {
+    fn endpoint(&self, node: Uuid) -> Result<Arc<dyn ChunkEndpoint>> {
         let client = ChunksClient::new(self.channel(node)?);
-        Ok(Arc::new(Peer(client.max_decoding_message_size(MAX_MESSAGE_BYTES))))
+        Ok(Arc::new(RemoteEndpoint(client.max_decoding_message_size(MAX_MESSAGE_BYTES))))
     }
 }
 
-struct Peer(ChunksClient<Connection>);
+struct RemoteEndpoint(ChunksClient<Connection>);
 
 #[async_trait]
-impl Holder for Peer {
+impl ChunkEndpoint for RemoteEndpoint {
     async fn put(&self, id: ChunkId, content: Bytes) -> Result<()> {
-        let request = limited(proto::Chunk { hash: id.to_wire(), content });
+        let request = with_timeout(proto::Chunk { hash: id.to_wire(), content });
         self.0.clone().put(request).await.map(drop).map_err(|status| remote(&status))
     }
 
     async fn get(&self, id: ChunkId) -> Result<Bytes> {
-        let reply = self.0.clone().get(limited(proto::GetRequest { hash: id.to_wire() })).await;
+        let reply =
+            self.0.clone().get(with_timeout(proto::GetRequest { hash: id.to_wire() })).await;
         Ok(reply.map_err(|status| remote(&status))?.into_inner().content)
     }
 
-    async fn which(&self, ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>> {
+    async fn filter_stored(
+        &self,
+        ids: Vec<ChunkId>,
+        verification: Verification,
+    ) -> Result<Vec<ChunkId>> {
         let hashes = ids.into_iter().map(ChunkId::to_wire).collect();
-        let request = proto::ConfirmRequest { hashes, listed: proof == Proof::Listed };
+        let request =
+            proto::ConfirmRequest { hashes, listed: verification == Verification::Listed };
         let reply = self.0.clone().confirm(request).await.map_err(|status| remote(&status))?;
         Ok(reply.into_inner().hashes.iter().filter_map(|hash| ChunkId::from_slice(hash)).collect())
     }
 }
 
-fn limited<T>(message: T) -> tonic::Request<T> {
+fn with_timeout<T>(message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.set_timeout(CHUNK_TIMEOUT);
     request

@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::endpoint::{Holder as _, Nodes, Shelf};
+use super::endpoint::{ChunkEndpoint as _, LocalEndpoint, Nodes};
 use super::id::ChunkId;
-use super::replicas::{Holders, Layout};
+use super::replicas::{Replicas, Topology};
 use super::router::Router;
 use super::single_flight::SingleFlight;
 use super::store::ChunkStore;
@@ -29,13 +29,13 @@ pub struct Chunks {
 
 #[derive(Debug)]
 struct Inner {
-    shelf: Arc<Shelf>,
-    holders: Arc<Holders>,
+    local: Arc<LocalEndpoint>,
+    replicas: Arc<Replicas>,
     /// Its place on the ring, if there may be others, and the task that keeps it.
     router: Option<(Arc<Router>, AbortOnDropHandle<()>)>,
     /// Reads for other nodes, which must not wait for what this one asks of them.
     served: SingleFlight,
-    tidying: tokio::sync::Mutex<()>,
+    repair_lock: tokio::sync::Mutex<()>,
     dismissed: CancellationToken,
 }
 
@@ -64,27 +64,30 @@ impl Chunks {
     ) -> Result<Self> {
         let Config { directory, node, cache_bytes, disk, clock, .. } = config.clone();
         let store = Arc::new(ChunkStore::open(disk, &directory)?);
-        let (is_leaving, bell, served, tidying, dismissed) = Default::default();
-        let shelf = Arc::new(Shelf { node, store, threads: threads.clone(), is_leaving, bell });
-        let holders =
-            Arc::new(Holders::new(Some(Arc::clone(&shelf)), others, cache_bytes, clock, threads));
-        Ok(Self { inner: Arc::new(Inner { shelf, holders, router, served, tidying, dismissed }) })
+        let (is_leaving, wakeup, served, repair_lock, dismissed) = Default::default();
+        let local =
+            Arc::new(LocalEndpoint { node, store, threads: threads.clone(), is_leaving, wakeup });
+        let replicas =
+            Arc::new(Replicas::new(Some(Arc::clone(&local)), others, cache_bytes, clock, threads));
+        Ok(Self {
+            inner: Arc::new(Inner { local, replicas, router, served, repair_lock, dismissed }),
+        })
     }
 
     pub fn own(&self) -> Uuid {
-        self.inner.shelf.node
+        self.inner.local.node
     }
 
-    pub(crate) fn shelf(&self) -> &Shelf {
-        &self.inner.shelf
+    pub(crate) fn local(&self) -> &LocalEndpoint {
+        &self.inner.local
     }
 
-    pub fn holders(&self) -> &Arc<Holders> {
-        &self.inner.holders
+    pub fn replicas(&self) -> &Arc<Replicas> {
+        &self.inner.replicas
     }
 
     pub(super) fn store(&self) -> &ChunkStore {
-        &self.inner.shelf.store
+        &self.inner.local.store
     }
 
     /// Returns the node's place on the ring.
@@ -96,13 +99,13 @@ impl Chunks {
         Ok(&self.inner.router.as_ref().ok_or_else(alone)?.0)
     }
 
-    pub fn tidying(&self) -> &tokio::sync::Mutex<()> {
-        &self.inner.tidying
+    pub fn repair_lock(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.repair_lock
     }
 
     /// Has somebody look soon for chunks that are not needed.
-    pub(crate) fn ring_bell(&self) {
-        self.shelf().bell.notify_one();
+    pub(crate) fn request_repair(&self) {
+        self.local().wakeup.notify_one();
     }
 
     /// Removes nothing any more, so that the directory can be opened anew, and leaves the ring.
@@ -115,7 +118,7 @@ impl Chunks {
 
     /// Lets the node end for good if it is leaving and has nothing any more, and tells whether that is so.
     pub fn dismiss(&self) -> bool {
-        if self.shelf().is_leaving.load(Ordering::Relaxed) && self.store().held().len() == 0 {
+        if self.local().is_leaving.load(Ordering::Relaxed) && self.store().held().len() == 0 {
             self.inner.dismissed.cancel();
         }
         self.inner.dismissed.is_cancelled()
@@ -127,16 +130,16 @@ impl Chunks {
     }
 
     /// Returns who has chunks, as far as this node knows.
-    pub fn layout(&self) -> Arc<Layout> {
-        self.holders().layout()
+    pub fn topology(&self) -> Arc<Topology> {
+        self.replicas().topology()
     }
 
     /// Returns how much is here: chunks, their bytes, and the room on the disk.
     ///
     /// # Errors
     /// `Io`.
-    pub async fn stock(&self) -> Result<(usize, u64, Space)> {
-        let space = self.shelf().blocking(ChunkStore::space).await?;
+    pub async fn usage(&self) -> Result<(usize, u64, Space)> {
+        let space = self.local().blocking(ChunkStore::space).await?;
         let held = self.store().held();
         Ok((held.len(), held.bytes(), space))
     }
@@ -147,7 +150,7 @@ impl Chunks {
     /// `Failed`, `Io`.
     pub async fn check_writable(&self) -> Result<()> {
         if self.store().has_failed() {
-            self.shelf().blocking(ChunkStore::probe).await
+            self.local().blocking(ChunkStore::probe).await
         } else {
             Ok(())
         }
@@ -162,7 +165,7 @@ impl Chunks {
     /// Tells whether this node has a chunk, as far as it knows without looking.
     #[cfg(test)]
     pub(crate) fn holds(&self, id: &ChunkId) -> bool {
-        self.shelf().holds(id)
+        self.local().holds(id)
     }
 
     /// Returns a chunk, wherever it is.
@@ -170,19 +173,19 @@ impl Chunks {
     /// # Errors
     /// `Corrupt` where no node has it whole, `Remote` where one may that does not answer.
     pub async fn get(&self, id: ChunkId) -> Result<Bytes> {
-        self.holders().cached(id, Box::pin(self.fetch(id))).await
+        self.replicas().cached(id, Box::pin(self.fetch(id))).await
     }
 
     /// Reads a chunk from the nodes of the epoch, or else from those that Chord finds: the epoch may be old.
     pub(crate) async fn fetch(&self, id: ChunkId) -> Result<Bytes> {
-        let fetched = self.holders().fetch(id).await;
+        let fetched = self.replicas().fetch(id).await;
         let (Err(_), Ok(router)) = (&fetched, self.router()) else { return fetched };
-        let Some(found) = self.holders().in_time(router.find(id.key())).await else {
+        let Some(found) = self.replicas().unless_slow(router.find(id.key())).await else {
             return fetched;
         };
         let mut nodes: Vec<Uuid> = found?.following().into_iter().map(|host| host.uuid).collect();
-        nodes.retain(|node| !self.layout().epoch.nodes.contains_key(node));
-        self.holders().fetch_from(id, nodes).await.or(fetched)
+        nodes.retain(|node| !self.topology().layout.nodes.contains_key(node));
+        self.replicas().fetch_from(id, nodes).await.or(fetched)
     }
 
     /// Returns a chunk from this node's memory or disk.
@@ -190,6 +193,27 @@ impl Chunks {
     /// # Errors
     /// `Corrupt` where it is not here, or not whole.
     pub(crate) async fn get_here(&self, id: ChunkId) -> Result<Bytes> {
-        self.holders().cached_by(&self.inner.served, id, self.shelf().get(id)).await
+        self.replicas().cached_by(&self.inner.served, id, self.local().get(id)).await
     }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Chunks {
+    pub fn tidying(&self) -> &tokio::sync::Mutex<()> {
+        Self::repair_lock(self)
+    }
+    pub fn holders(&self) -> &Arc<Replicas> {
+        Self::replicas(self)
+    }
+    pub async fn stock(&self) -> Result<(usize, u64, Space)> {
+        Self::usage(self).await
+    }
+    pub fn layout(&self) -> OldLayout {
+        OldLayout { epoch: self.topology().layout.clone() }
+    }
+}
+#[allow(missing_docs)]
+pub struct OldLayout {
+    pub epoch: crate::ring::layout::RingLayout,
 }

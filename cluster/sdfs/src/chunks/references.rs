@@ -21,7 +21,7 @@ pub(crate) struct References {
 struct Inner {
     needs: HashMap<ChunkId, Needs>,
     /// What records refer to.
-    catalogue: Inventory,
+    catalog: Inventory,
     /// What the index chunks list that are needed and were read,
     listed: HashMap<ChunkId, Vec<ChunkRef>>,
     /// and those that are still to be.
@@ -88,7 +88,7 @@ impl References {
 
     /// Tells how a node's chunks differ from those that records refer to.
     pub(crate) fn answer(&self, question: &[Summary]) -> Vec<Answer> {
-        self.locked().catalogue.answer(question)
+        self.locked().catalog.answer(question)
     }
 
     /// Tells whether there are chunks that nobody needs any more since this was asked last.
@@ -108,7 +108,7 @@ impl Inner {
             let needs = self.needs.entry(*id).or_default();
             needs.records += 1;
             if needs.records == 1 {
-                self.catalogue.insert(*id.as_bytes(), Held { length: *length, touched: 0 });
+                self.catalog.insert(*id.as_bytes(), Held { length: *length, touched: 0 });
             }
         }
     }
@@ -118,7 +118,7 @@ impl Inner {
             let Some(needs) = self.needs.get_mut(id) else { continue };
             needs.records -= 1;
             if needs.records == 0 {
-                self.catalogue.remove(id.as_bytes());
+                self.catalog.remove(id.as_bytes());
             }
             self.forget_unneeded(id);
         }

@@ -8,46 +8,46 @@ use rainstorm_proto::masters as proto;
 use rainstorm_proto::masters::masters_client::MastersClient;
 
 use super::id::ChunkId;
-use super::repair::Catalogue;
+use super::repair::Catalog;
 use super::wire;
 use crate::error::{FsError, Result};
 use crate::peers::remote;
 use crate::ring::inventory::comparison::{Answer, Summary};
-use crate::ring::layout::Epoch;
+use crate::ring::layout::RingLayout;
 
 /// A master of another node.
 #[derive(Debug)]
-pub(crate) struct Remote(MastersClient<Connection>);
+pub(crate) struct RemoteCatalog(MastersClient<Connection>);
 
-impl Remote {
+impl RemoteCatalog {
     pub(crate) fn new(channel: Connection) -> Self {
         Self(MastersClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES))
     }
 }
 
 #[async_trait]
-impl Catalogue for Remote {
-    async fn epoch(&self) -> Result<Epoch> {
+impl Catalog for RemoteCatalog {
+    async fn layout(&self) -> Result<RingLayout> {
         let reply = self.0.clone().epoch(proto::EpochRequest {}).await;
-        let epoch = wire::epoch_from_wire(reply.map_err(|status| remote(&status))?.into_inner());
-        epoch.ok_or_else(nonsense)
+        let layout = wire::layout_from_wire(reply.map_err(|status| remote(&status))?.into_inner());
+        layout.ok_or_else(malformed)
     }
 
     async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>> {
         let question = question.iter().map(wire::summary_to_wire).collect();
         let reply = self.0.clone().compare(proto::CompareRequest { question }).await;
         let answers = reply.map_err(|status| remote(&status))?.into_inner().answers;
-        answers.into_iter().map(|answer| wire::answer(answer).ok_or_else(nonsense)).collect()
+        answers.into_iter().map(|answer| wire::answer(answer).ok_or_else(malformed)).collect()
     }
 
     async fn unneeded(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkId>> {
         let hashes = chunks.iter().map(|id| Bytes::copy_from_slice(id.as_bytes())).collect();
         let reply = self.0.clone().unneeded(proto::UnneededRequest { hashes }).await;
         let hashes = reply.map_err(|status| remote(&status))?.into_inner().hashes;
-        hashes.iter().map(|hash| ChunkId::from_slice(hash).ok_or_else(nonsense)).collect()
+        hashes.iter().map(|hash| ChunkId::from_slice(hash).ok_or_else(malformed)).collect()
     }
 }
 
-fn nonsense() -> FsError {
+fn malformed() -> FsError {
     FsError::Invalid("a master's answer makes no sense".to_owned())
 }

@@ -15,18 +15,18 @@ use rainstorm_net::route::Route;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::endpoint::{Holder as _, Proof};
+use super::endpoint::{ChunkEndpoint as _, Verification};
 use super::id::ChunkId;
 use super::node::Chunks;
-use super::remote_catalog::Remote;
-use super::replicas::Layout;
+use super::remote_catalog::RemoteCatalog;
+use super::replicas::Topology;
 use super::store::ChunkStore;
 use crate::config::Config;
 use crate::error::{FsError, Result};
 use crate::ring::inventory::comparison::{Answer, Comparison, Difference, Summary};
 use crate::ring::inventory::{ChunkHash, Held};
 use crate::ring::keys::KeyRange;
-use crate::ring::layout::Epoch;
+use crate::ring::layout::RingLayout;
 use crate::threads::Threads;
 
 /// Time between two looks, if nobody rings.
@@ -43,9 +43,9 @@ const HANDED_OVER: usize = 2;
 
 /// What the masters know of chunks.
 #[async_trait]
-pub(crate) trait Catalogue: Send + Sync {
+pub(crate) trait Catalog: Send + Sync {
     /// Returns who has chunks.
-    async fn epoch(&self) -> Result<Epoch>;
+    async fn layout(&self) -> Result<RingLayout>;
 
     /// Tells how chunks differ from those that records refer to.
     async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>>;
@@ -61,49 +61,49 @@ impl Chunks {
     /// `Io`.
     pub async fn start(config: Config, leader: Route) -> Result<(Self, AbortOnDropHandle<()>)> {
         let chunks = Threads::current().blocking(move || Self::open(&config)).await?;
-        chunks.ring_bell();
-        let master = move || Some(Arc::new(Remote::new(leader.get().1)) as Arc<dyn Catalogue>);
-        let tidying = tokio::spawn(chunks.clone().keep_tidy(master));
-        Ok((chunks, AbortOnDropHandle::new(tidying)))
+        chunks.request_repair();
+        let master = move || Some(Arc::new(RemoteCatalog::new(leader.get().1)) as Arc<dyn Catalog>);
+        let repair_lock = tokio::spawn(chunks.clone().run_repair(master));
+        Ok((chunks, AbortOnDropHandle::new(repair_lock)))
     }
 
-    /// Keeps the disk in order for as long as `catalogue` returns something.
-    pub(crate) async fn keep_tidy(self, catalogue: impl Fn() -> Option<Arc<dyn Catalogue>>) {
-        let clock = &self.holders().clock;
+    /// Keeps the disk in order for as long as `catalog` returns something.
+    pub(crate) async fn run_repair(self, catalog: impl Fn() -> Option<Arc<dyn Catalog>>) {
+        let clock = &self.replicas().clock;
         // Anywhere, so that a node that is often started anew gets to all of them.
         let mut checked = *blake3::hash(&clock.now_ms().to_le_bytes()).as_bytes();
         let mut check_due = clock.instant() + INTERVAL;
         loop {
             tokio::select! {
                 biased;
-                () = self.shelf().bell.notified() => {}
+                () = self.local().wakeup.notified() => {}
                 () = clock.sleep(INTERVAL) => {}
             }
-            let Some(catalogue) = catalogue() else { return };
-            if let Err(error) = self.tidy(catalogue.as_ref()).await {
+            let Some(catalog) = catalog() else { return };
+            if let Err(error) = self.repair(catalog.as_ref()).await {
                 tracing::debug!(error = %error, "chunks are looked through later");
             }
             // However often the bell rings.
             if clock.instant() >= check_due {
-                checked = self.check_next(checked).await;
+                checked = self.scrub_next(checked).await;
                 check_due = clock.instant() + INTERVAL;
             }
         }
     }
 
     /// Reads the chunk that comes after another, so that damage is found before all copies have some.
-    async fn check_next(&self, checked: ChunkHash) -> ChunkHash {
+    async fn scrub_next(&self, checked: ChunkHash) -> ChunkHash {
         let next =
             [checked, ChunkHash::default()].iter().find_map(|hash| self.store().held().after(hash));
         // What is damaged rings the bell. Where one is gone, all may be.
         if let Some(hash) = next
-            && self.shelf().get(ChunkId::of_hash(hash)).await.is_err()
+            && self.local().get(ChunkId::of_hash(hash)).await.is_err()
         {
             let forget = |store: &ChunkStore| {
                 store.forget_missing();
                 Ok(())
             };
-            let _ = self.shelf().blocking(forget).await;
+            let _ = self.local().blocking(forget).await;
         }
         next.unwrap_or_default()
     }
@@ -112,13 +112,16 @@ impl Chunks {
     ///
     /// # Errors
     /// Where the masters do not answer, and `Io`. What was done until then stays.
-    pub(crate) async fn tidy(&self, catalogue: &dyn Catalogue) -> Result<usize> {
-        let _one_at_a_time = self.tidying().lock().await;
-        self.holders().lay_out(&catalogue.epoch().await?);
-        let layout = self.layout();
-        let owned = &layout.owned;
-        let Difference { only_here, only_there } = self.compare(catalogue, owned.clone()).await?;
-        self.bring(only_there.into_iter().map(|(hash, _)| ChunkId::of_hash(hash)).collect()).await;
+    pub(crate) async fn repair(&self, catalog: &dyn Catalog) -> Result<usize> {
+        let _one_at_a_time = self.repair_lock().lock().await;
+        self.replicas().set_layout(&catalog.layout().await?);
+        let topology = self.topology();
+        let owned = &topology.owned;
+        let Difference { only_here, only_there } = self.compare(catalog, owned.clone()).await?;
+        self.fetch_missing(
+            only_there.into_iter().map(|(hash, _)| ChunkId::of_hash(hash)).collect(),
+        )
+        .await;
         let mut spare: Vec<(ChunkId, Held)> = {
             let held = self.store().held();
             let surplus = only_here.iter().filter_map(|(hash, _)| Some((hash, held.get(hash)?)));
@@ -129,13 +132,13 @@ impl Chunks {
         let mut removed = 0;
         while !spare.is_empty() {
             let rest = spare.split_off(spare.len().min(ASKED_MAX));
-            removed += self.let_go(catalogue, &layout, spare).await?;
+            removed += self.collect_garbage(catalog, &topology, spare).await?;
             spare = rest;
         }
         Ok(removed)
     }
 
-    async fn compare(&self, catalogue: &dyn Catalogue, owned: Vec<KeyRange>) -> Result<Difference> {
+    async fn compare(&self, catalog: &dyn Catalog, owned: Vec<KeyRange>) -> Result<Difference> {
         let mut all = Difference::default();
         let mut comparison = Comparison::new(owned);
         loop {
@@ -143,7 +146,7 @@ impl Chunks {
             if question.is_empty() {
                 return Ok(all);
             }
-            let answers = catalogue.compare(question).await?;
+            let answers = catalog.compare(question).await?;
             let found = comparison.take(&self.store().held(), answers);
             all.only_here.extend(found.only_here);
             all.only_there.extend(found.only_there);
@@ -151,15 +154,15 @@ impl Chunks {
     }
 
     /// Gets chunks here that this node should have, first those that the fewest other owners have.
-    async fn bring(&self, mut missing: Vec<ChunkId>) {
-        let (layout, mut copies) = (self.layout(), BTreeMap::new());
+    async fn fetch_missing(&self, mut missing: Vec<ChunkId>) {
+        let (topology, mut copies) = (self.topology(), BTreeMap::new());
         for some in missing.chunks(ASKED_MAX) {
-            let counted = self.count(by_owner(&layout, some), Proof::Listed);
-            copies.extend(self.holders().in_time(counted).await.unwrap_or_default());
+            let counted = self.count(by_owner(&topology, some), Verification::Listed);
+            copies.extend(self.replicas().unless_slow(counted).await.unwrap_or_default());
         }
         missing.sort_by_key(|id| copies.get(id).copied());
         let mut brought =
-            stream::iter(missing).map(|id| self.bring_one(id)).buffer_unordered(CONCURRENT);
+            stream::iter(missing).map(|id| self.fetch_one(id)).buffer_unordered(CONCURRENT);
         let mut failed = Vec::new();
         while !matches!(failed.last(), Some(FsError::Full { .. }))
             && let Some(outcome) = brought.next().await
@@ -172,49 +175,49 @@ impl Chunks {
     }
 
     /// Copies a chunk to this disk, past the cache.
-    async fn bring_one(&self, id: ChunkId) -> Result<()> {
-        let clock = &self.holders().clock;
+    async fn fetch_one(&self, id: ChunkId) -> Result<()> {
+        let clock = &self.replicas().clock;
         let began = clock.instant();
-        let content = self.holders().fetch(id).await?;
+        let content = self.replicas().fetch(id).await?;
         let time = Duration::from_secs_f64(content.len() as f64 / BYTES_PER_SECOND);
-        self.shelf().put(id, content).await?;
+        self.local().put(id, content).await?;
         clock.sleep_until(began + time).await;
         Ok(())
     }
 
     /// Removes what nobody needs, and what all owners have.
-    async fn let_go(
+    async fn collect_garbage(
         &self,
-        catalogue: &dyn Catalogue,
-        layout: &Layout,
+        catalog: &dyn Catalog,
+        topology: &Topology,
         spare: Vec<(ChunkId, Held)>,
     ) -> Result<usize> {
-        let unneeded = catalogue.unneeded(spare.iter().map(|(id, _)| *id).collect()).await?;
+        let unneeded = catalog.unneeded(spare.iter().map(|(id, _)| *id).collect()).await?;
         let unneeded: BTreeSet<ChunkId> = unneeded.into_iter().collect();
         let (mut gone, mut needed): (Vec<_>, Vec<_>) =
             spare.into_iter().partition(|(id, _)| unneeded.contains(id));
-        let owners = |id: &ChunkId| layout.placement.owners(id.key());
+        let owners = |id: &ChunkId| topology.placement.owners(id.key());
         needed.retain(|(id, _)| !owners(id).is_empty() && !owners(id).contains(&self.own()));
         for some in needed.chunks(CONFIRMED_MAX) {
             let mut ids: Vec<ChunkId> = some.iter().map(|(id, _)| *id).collect();
             // No owner reads a chunk while another one lacks it.
-            for proof in [Proof::Listed, Proof::Read] {
-                let copies = self.count(by_owner(layout, &ids), proof).await;
+            for verification in [Verification::Listed, Verification::Read] {
+                let copies = self.count(by_owner(topology, &ids), verification).await;
                 ids.retain(|id| copies.get(id) == Some(&owners(id).len()));
             }
             gone.extend(some.iter().filter(|(id, _)| ids.contains(id)));
-            if layout.epoch.is_leaving(self.own()) {
+            if topology.layout.is_leaving(self.own()) {
                 // Owners fetch only what records refer to, and an upload may be open for hours.
                 for (id, _) in some.iter().filter(|(id, _)| !ids.contains(id)) {
-                    let owners = &BTreeSet::from_iter(owners(id)) & &self.holders().reachable();
-                    self.give(*id, &owners, owners.len()).await;
+                    let owners = &BTreeSet::from_iter(owners(id)) & &self.replicas().reachable();
+                    self.push_to(*id, &owners, owners.len()).await;
                 }
             }
         }
         if gone.is_empty() {
             return Ok(0);
         }
-        self.shelf().blocking(move |store| store.remove(&gone)).await
+        self.local().blocking(move |store| store.remove(&gone)).await
     }
 
     /// Has two others at least keep what this node has, as far as there are as many, before it goes. Returns how
@@ -223,26 +226,26 @@ impl Chunks {
         let mut given = 0;
         for some in self.list().chunks(CONFIRMED_MAX) {
             let ids: Vec<ChunkId> = some.iter().map(|(id, _)| *id).collect();
-            let mut others = self.holders().reachable();
+            let mut others = self.replicas().reachable();
             others.remove(&self.own());
             let copies = self
-                .count(others.iter().map(|node| (*node, ids.clone())).collect(), Proof::Read)
+                .count(others.iter().map(|node| (*node, ids.clone())).collect(), Verification::Read)
                 .await;
             let wanted = others.len().min(HANDED_OVER);
             for id in ids.into_iter().filter(|id| copies.get(id).copied().unwrap_or(0) < wanted) {
-                given += usize::from(self.give(id, &others, wanted).await);
+                given += usize::from(self.push_to(id, &others, wanted).await);
             }
         }
         given
     }
 
     /// Has so many of some nodes store a chunk, in the order of the ring. Tells whether they do.
-    async fn give(&self, id: ChunkId, nodes: &BTreeSet<Uuid>, mut copies: usize) -> bool {
-        let Ok(content) = self.shelf().get(id).await else { return false };
-        for node in self.layout().placement.sources(id.key(), usize::MAX) {
+    async fn push_to(&self, id: ChunkId, nodes: &BTreeSet<Uuid>, mut copies: usize) -> bool {
+        let Ok(content) = self.local().get(id).await else { return false };
+        for node in self.topology().placement.sources(id.key(), usize::MAX) {
             if copies > 0 && nodes.contains(&node) {
                 copies -=
-                    usize::from(self.holders().put_at(node, id, content.clone()).await.is_ok());
+                    usize::from(self.replicas().put_at(node, id, content.clone()).await.is_ok());
             }
         }
         copies == 0
@@ -252,13 +255,16 @@ impl Chunks {
     async fn count(
         &self,
         mut asked: BTreeMap<Uuid, Vec<ChunkId>>,
-        proof: Proof,
+        verification: Verification,
     ) -> BTreeMap<ChunkId, usize> {
-        let reachable = self.holders().reachable();
+        let reachable = self.replicas().reachable();
         asked.retain(|node, _| reachable.contains(node));
-        let answers =
-            join_all(asked.into_iter().map(|(node, ids)| self.holders().which(node, ids, proof)))
-                .await;
+        let answers = join_all(
+            asked
+                .into_iter()
+                .map(|(node, ids)| self.replicas().filter_stored(node, ids, verification)),
+        )
+        .await;
         let mut copies = BTreeMap::new();
         for id in answers.into_iter().flat_map(BTreeSet::from_iter) {
             *copies.entry(id).or_default() += 1;
@@ -267,10 +273,10 @@ impl Chunks {
     }
 }
 
-fn by_owner(layout: &Layout, ids: &[ChunkId]) -> BTreeMap<Uuid, Vec<ChunkId>> {
+fn by_owner(topology: &Topology, ids: &[ChunkId]) -> BTreeMap<Uuid, Vec<ChunkId>> {
     let mut owned = BTreeMap::<_, Vec<_>>::new();
     for id in ids {
-        for owner in layout.placement.owners(id.key()) {
+        for owner in topology.placement.owners(id.key()) {
             owned.entry(owner).or_default().push(*id);
         }
     }

@@ -20,9 +20,9 @@ use crate::ring::keys::Key;
 use crate::ring::placement::points_by;
 
 /// Time between two looks at who is in the cluster.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node may take to answer.
-const PATIENCE: Duration = Duration::from_millis(500);
+const RPC_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A node's place on the ring.
 pub(crate) struct Router {
@@ -35,7 +35,7 @@ pub(crate) struct Router {
     /// Who waits for what is found.
     searches: Mutex<BTreeMap<u64, oneshot::Sender<Lookup>>>,
     /// Rung where something may be due sooner.
-    bell: Notify,
+    wakeup: Notify,
 }
 
 impl Router {
@@ -52,7 +52,7 @@ impl Router {
         // Others know its address by the membership.
         let own = Host { uuid: own, address: "".into(), points };
         let chord = Chord::new(Config::default(), own.clone(), Vec::new(), clock.instant(), seed);
-        let (searches, bell) = (Mutex::default(), Notify::new());
+        let (searches, wakeup) = (Mutex::default(), Notify::new());
         Self {
             own,
             members,
@@ -61,7 +61,7 @@ impl Router {
             runtime: Handle::current(),
             chord: Mutex::new(chord),
             searches,
-            bell,
+            wakeup,
         }
     }
 
@@ -85,14 +85,14 @@ impl Router {
             };
             self.perform(effects);
             tokio::select! {
-                () = self.clock.sleep_until(due.min(now + LOOK_INTERVAL)) => {}
-                () = self.bell.notified() => {}
+                () = self.clock.sleep_until(due.min(now + POLL_INTERVAL)) => {}
+                () = self.wakeup.notified() => {}
             }
         }
     }
 
     /// Takes what another node says.
-    pub(crate) fn hear(&self, from: &Host, message: Message) {
+    pub(crate) fn handle_message(&self, from: &Host, message: Message) {
         let mut effects = Vec::new();
         self.locked().handle_message(self.clock.instant(), from, message, &mut effects);
         self.perform(effects);
@@ -112,7 +112,7 @@ impl Router {
         }
         self.perform(effects);
         // It may have to go on soon, where nobody answers.
-        self.bell.notify_one();
+        self.wakeup.notify_one();
         found.await.map_err(|_| FsError::Failed { reason: "the node stops".to_owned() })
     }
 
@@ -138,7 +138,7 @@ impl Router {
             let mut client = ChunksClient::new(channel);
             let message = message_to_wire(host_to_wire(&self.own), message);
             let mut request = tonic::Request::new(message);
-            request.set_timeout(PATIENCE);
+            request.set_timeout(RPC_TIMEOUT);
             // Messages may get lost.
             self.runtime.spawn(async move { client.tell(request).await.map(drop) });
         }

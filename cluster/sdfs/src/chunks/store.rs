@@ -65,7 +65,7 @@ impl ChunkStore {
             unfinished.iter().try_for_each(|name| store.disk.remove(&store.incoming.join(name)))
         };
         prepare().map_err(FsError::io(format!("prepare {}", directory.display())))?;
-        store.take_stock()?;
+        store.scan_disk()?;
         Ok(store)
     }
 
@@ -184,7 +184,7 @@ impl ChunkStore {
     }
 
     /// Finds out what is on the disk.
-    fn take_stock(&self) -> Result<()> {
+    fn scan_disk(&self) -> Result<()> {
         let list = || {
             let mut held = self.held();
             for group in self.disk.list(&self.chunks)? {

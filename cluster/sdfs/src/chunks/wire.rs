@@ -10,9 +10,9 @@ use crate::ring::chord::{Host, Message};
 use crate::ring::inventory::Digest;
 use crate::ring::inventory::comparison::{Answer, Summary};
 use crate::ring::keys::KeyRange;
-use crate::ring::layout::{Disk, Epoch, Node, State};
+use crate::ring::layout::{Disk, Node, RingLayout, State};
 
-pub(crate) fn epoch_to_wire(epoch: &Epoch) -> proto::Epoch {
+pub(crate) fn layout_to_wire(layout: &RingLayout) -> proto::Epoch {
     let node = |(uuid, node): (&Uuid, &Node)| proto::Node {
         node: bytes(*uuid),
         state: match node.state {
@@ -25,14 +25,14 @@ pub(crate) fn epoch_to_wire(epoch: &Epoch) -> proto::Epoch {
         weight: u32::from(node.disk.weight),
     };
     proto::Epoch {
-        number: epoch.number,
-        replicas: epoch.replicas as u32,
-        nodes: epoch.nodes.iter().map(node).collect(),
+        number: layout.number,
+        replicas: layout.replicas as u32,
+        nodes: layout.nodes.iter().map(node).collect(),
     }
 }
 
 /// Reads an epoch, unless it is malformed or has a state that this release does not know.
-pub fn epoch_from_wire(epoch: proto::Epoch) -> Option<Epoch> {
+pub fn layout_from_wire(layout: proto::Epoch) -> Option<RingLayout> {
     let node = |node: proto::Node| {
         let state = match proto::State::try_from(node.state).ok()? {
             proto::State::Active => State::Active,
@@ -42,9 +42,9 @@ pub fn epoch_from_wire(epoch: proto::Epoch) -> Option<Epoch> {
         let disk = Disk { zone: node.zone.into(), weight: node.weight.try_into().ok()? };
         Some((Uuid::from_slice(&node.node).ok()?, Node { state, disk }))
     };
-    let proto::Epoch { number, replicas, nodes } = epoch;
+    let proto::Epoch { number, replicas, nodes } = layout;
     let nodes = nodes.into_iter().map(node).collect::<Option<_>>()?;
-    Some(Epoch { number, replicas: replicas as usize, nodes })
+    Some(RingLayout { number, replicas: replicas as usize, nodes })
 }
 
 pub(crate) fn summary_to_wire(summary: &Summary) -> proto::Summary {
@@ -138,8 +138,10 @@ pub(crate) fn message_to_wire(from: proto::Host, message: Message) -> proto::Rin
         Message::Near { search, hosts: near } => {
             Kind::Near(proto::NearKey { search, hosts: hosts(near) })
         }
-        Message::Greet => Kind::Greet(proto::Greet {}),
-        Message::Greeted { neighbours } => Kind::Greeted(proto::Hosts { hosts: hosts(neighbours) }),
+        Message::Stabilize => Kind::Greet(proto::Greet {}),
+        Message::Neighbours { neighbours } => {
+            Kind::Greeted(proto::Hosts { hosts: hosts(neighbours) })
+        }
         Message::Leave { neighbours } => Kind::Leave(proto::Hosts { hosts: hosts(neighbours) }),
     };
     proto::RingMessage { from: Some(from), kind: Some(kind) }
@@ -154,8 +156,8 @@ pub(crate) fn message_from_wire(message: proto::RingMessage) -> Option<(Host, Me
         Kind::Near(proto::NearKey { search, hosts }) => {
             Message::Near { search, hosts: hosts_from_wire(hosts) }
         }
-        Kind::Greet(proto::Greet {}) => Message::Greet,
-        Kind::Greeted(all) => Message::Greeted { neighbours: hosts_from_wire(all.hosts) },
+        Kind::Greet(proto::Greet {}) => Message::Stabilize,
+        Kind::Greeted(all) => Message::Neighbours { neighbours: hosts_from_wire(all.hosts) },
         Kind::Leave(all) => Message::Leave { neighbours: hosts_from_wire(all.hosts) },
     };
     Some((from, message))
@@ -176,8 +178,8 @@ mod tests {
         for message in [
             Message::Find { search: 3, key: 4 },
             Message::Near { search: 3, hosts: hosts() },
-            Message::Greet,
-            Message::Greeted { neighbours: hosts() },
+            Message::Stabilize,
+            Message::Neighbours { neighbours: hosts() },
             Message::Leave { neighbours: Vec::new() },
         ] {
             let wire = message_to_wire(host_to_wire(&host(9)), message.clone());

@@ -83,7 +83,7 @@ impl Watch {
                 Err(status) if !is_transient(&status) => {
                     return Err(error(&status, &node, &self.path, &self.path));
                 }
-                _ => self.store.look_again().await,
+                _ => self.store.wait_and_refresh_route().await,
             }
         }
     }

@@ -15,8 +15,8 @@ use super::remote::RemoteStore;
 use super::wire::failure;
 use crate::chunks::id::ChunkId;
 use crate::chunks::list::{ChunkList, ChunkRef, cut};
-use crate::chunks::replicas::{CONCURRENT_CHUNKS, Holders};
-use crate::chunks::wire::epoch_from_wire;
+use crate::chunks::replicas::{CONCURRENT_CHUNKS, Replicas};
+use crate::chunks::wire::layout_from_wire;
 use crate::config::CACHE_BYTES;
 use crate::error::Result;
 use crate::peers::{Addresses, Peers};
@@ -28,7 +28,7 @@ const ADDRESSES_LIFETIME: Duration = Duration::from_secs(30);
 /// What a client knows of the ring.
 #[derive(Debug)]
 pub(super) struct Ring {
-    pub(super) holders: Arc<Holders>,
+    pub(super) replicas: Arc<Replicas>,
     /// Has to be told where nodes are. A member knows that by itself.
     peers: Option<Arc<Peers>>,
     /// When the master was asked.
@@ -38,18 +38,18 @@ pub(super) struct Ring {
 impl Ring {
     pub(super) fn of_client(caller: Caller) -> Self {
         let peers = Arc::new(Peers::new(caller));
-        let holders = Holders::new(
+        let replicas = Replicas::new(
             None,
             Arc::clone(&peers) as _,
             CACHE_BYTES,
             Arc::new(SystemClock),
             Threads::current(),
         );
-        Self { peers: Some(peers), ..Self::of_member(Arc::new(holders)) }
+        Self { peers: Some(peers), ..Self::of_member(Arc::new(replicas)) }
     }
 
-    pub(super) fn of_member(holders: Arc<Holders>) -> Self {
-        Self { holders, peers: None, asked: Mutex::new(Instant::MIN) }
+    pub(super) fn of_member(replicas: Arc<Replicas>) -> Self {
+        Self { replicas, peers: None, asked: Mutex::new(Instant::MIN) }
     }
 
     fn tell(&self, addresses: Addresses) {
@@ -61,22 +61,22 @@ impl Ring {
 
 impl RemoteStore {
     /// Returns the nodes of an epoch, or of a later one.
-    async fn holders(&self, epoch: u64) -> Result<&Holders> {
-        let Ring { holders, peers, asked } = &*self.ring;
+    async fn replicas(&self, layout: u64) -> Result<&Replicas> {
+        let Ring { replicas, peers, asked } = &*self.ring;
         let (mut asked, now) = (asked.lock().await, SystemClock.instant());
         let is_stale = peers.is_some() && now.since(*asked) > ADDRESSES_LIFETIME;
-        if is_stale || holders.layout().epoch.number < epoch {
+        if is_stale || replicas.topology().layout.number < layout {
             let reply =
                 self.ask(|mut client| async move { client.ring(proto::RingRequest {}).await });
             let reply = reply.await.map_err(|(status, node)| failure(&status, &node))?;
-            holders.lay_out(&reply.epoch.and_then(epoch_from_wire).unwrap_or_default());
+            replicas.set_layout(&reply.epoch.and_then(layout_from_wire).unwrap_or_default());
             let addresses = reply.addresses.into_iter();
             self.ring.tell(
                 addresses.filter_map(|(node, at)| Some((node.parse().ok()?, at.into()))).collect(),
             );
             *asked = now;
         }
-        Ok(holders)
+        Ok(replicas)
     }
 
     /// Stores a chunk for a write. One that its owners have is not sent, which is how a put is resumed.
@@ -85,7 +85,7 @@ impl RemoteStore {
         request_id: Bytes,
         pieces: Vec<Bytes>,
     ) -> Result<ChunkRef> {
-        let (chunk, content) = self.ring.holders.name(pieces).await?;
+        let (chunk, content) = self.ring.replicas.make_chunk(pieces).await?;
         let stage = |content| {
             let chunk = Some(chunks::Chunk { hash: chunk.id.to_wire(), content });
             self.stage(proto::StageRequest {
@@ -94,10 +94,10 @@ impl RemoteStore {
                 ..Default::default()
             })
         };
-        let proto::StageReply { epoch, known } = stage(Bytes::new()).await?;
-        let holders = self.holders(epoch).await?;
-        let is_there = known && holders.is_safe(chunk.id).await;
-        if !is_there && holders.put(chunk.id, &content).await.is_err() {
+        let proto::StageReply { epoch: layout, known } = stage(Bytes::new()).await?;
+        let replicas = self.replicas(layout).await?;
+        let is_there = known && replicas.has_write_quorum(chunk.id).await;
+        if !is_there && replicas.put(chunk.id, &content).await.is_err() {
             stage(content).await?;
             self.ring.tell(Addresses::new());
         }
@@ -118,7 +118,7 @@ impl RemoteStore {
         lent: proto::Lent,
         range: &Range<u64>,
     ) -> Result<impl Stream<Item = Result<Bytes>> + Send + use<>> {
-        let proto::Lent { start, chunks, tail, epoch } = lent;
+        let proto::Lent { start, chunks, tail, epoch: layout } = lent;
         let range = range.start.saturating_sub(start)..range.end.saturating_sub(start);
         let (store, parts) =
             (self.clone(), cut(&ChunkList::from_proto(&chunks, false)?.chunks, &range));
@@ -126,11 +126,11 @@ impl RemoteStore {
         let reads = stream::iter(parts).map(move |(id, part)| {
             let _until_all_are_read = &lease;
             let store = store.clone();
-            store.ring.holders.threads.clone().steadily(async move {
+            store.ring.replicas.threads.clone().in_background(async move {
                 Ok(store
                     .ring
-                    .holders
-                    .cached(id, Box::pin(store.fetch(id, epoch)))
+                    .replicas
+                    .cached(id, Box::pin(store.fetch(id, layout)))
                     .await?
                     .slice(part))
             })
@@ -140,9 +140,9 @@ impl RemoteStore {
             .chain(stream::iter((!tail.is_empty()).then_some(Ok(tail)))))
     }
 
-    async fn fetch(&self, id: ChunkId, epoch: u64) -> Result<Bytes> {
-        let holders = self.holders(epoch).await?;
-        if let Ok(content) = holders.fetch(id).await {
+    async fn fetch(&self, id: ChunkId, layout: u64) -> Result<Bytes> {
+        let replicas = self.replicas(layout).await?;
+        if let Ok(content) = replicas.fetch(id).await {
             return Ok(content);
         }
         let reply = self.ask(|mut client| async move {
@@ -150,6 +150,6 @@ impl RemoteStore {
         });
         let reply = reply.await.map_err(|(status, node)| failure(&status, &node))?;
         self.ring.tell(Addresses::new());
-        holders.verified(id, reply.content).await
+        replicas.verified(id, reply.content).await
     }
 }

@@ -19,7 +19,7 @@ use tonic::Response;
 use super::remote::{RemoteStore, bad_answer, etag_of};
 use crate::chunks::list::{ChunkList, ChunkRef};
 use crate::chunks::replicas::CONCURRENT_CHUNKS;
-use crate::fs::upload::{Cut, Cutter};
+use crate::fs::upload::{Chunker, Cut};
 
 /// Where the parts of uploads by id lie.
 pub const UPLOADS: &str = "_uploads";
@@ -72,7 +72,7 @@ pub(super) struct RemoteUpload {
     store: RemoteStore,
     path: Path,
     header: proto::PutHeader,
-    cutter: Cutter<ChunkRef>,
+    chunker: Chunker<ChunkRef>,
     /// The hashes of the chunks that their owners have.
     stored: watch::Sender<Vec<Bytes>>,
     /// Has the master keep the chunks, from the first one on.
@@ -82,8 +82,8 @@ pub(super) struct RemoteUpload {
 
 impl RemoteUpload {
     pub(super) fn new(store: RemoteStore, path: Path, header: proto::PutHeader) -> Self {
-        let (cutter, stored) = (Cutter::new(), watch::Sender::default());
-        Self { store, path, header, cutter, stored, renewing: None, has_ended: false }
+        let (chunker, stored) = (Chunker::new(), watch::Sender::default());
+        Self { store, path, header, chunker, stored, renewing: None, has_ended: false }
     }
 
     fn store_chunk(&mut self, (pieces, slot): Cut<ChunkRef>) -> UploadPart {
@@ -92,12 +92,12 @@ impl RemoteUpload {
                 self.store.clone().renew(self.header.request_id.clone(), self.stored.subscribe());
             self.renewing = Some(AbortOnDropHandle::new(tokio::spawn(renew)));
         }
-        let threads = self.store.ring.holders.threads.clone();
+        let threads = self.store.ring.replicas.threads.clone();
         let store = self.store.clone().store_chunk(self.header.request_id.clone(), pieces);
         let hashes = self.stored.clone();
         let store =
             store.inspect_ok(move |chunk| hashes.send_modify(|all| all.push(chunk.id.to_wire())));
-        let stored = threads.steadily(Box::pin(store));
+        let stored = threads.in_background(Box::pin(store));
         Box::pin(async move {
             slot.set(stored.await?).expect("a chunk is stored once");
             Ok(())
@@ -106,14 +106,14 @@ impl RemoteUpload {
 
     /// Returns what the master gets behind the header: a small file's bytes, or the names of chunks.
     async fn content(&mut self) -> Result<Vec<Part>> {
-        if let Some(all) = self.cutter.small() {
+        if let Some(all) = self.chunker.small() {
             return Ok(vec![Part::Data(all), Part::Commit(proto::PutCommit::default())]);
         }
-        if let Some(last) = self.cutter.cut() {
+        if let Some(last) = self.chunker.cut() {
             self.store_chunk(last).await?;
         }
         let chunks =
-            ChunkList { chunks: self.cutter.finish()?.into(), is_indexed: false }.to_proto();
+            ChunkList { chunks: self.chunker.finish()?.into(), is_indexed: false }.to_proto();
         Ok(vec![Part::Commit(proto::PutCommit { chunks })])
     }
 }
@@ -121,7 +121,7 @@ impl RemoteUpload {
 #[async_trait]
 impl MultipartUpload for RemoteUpload {
     fn put_part(&mut self, data: PutPayload) -> UploadPart {
-        let full: Vec<_> = data.into_iter().flat_map(|piece| self.cutter.push(piece)).collect();
+        let full: Vec<_> = data.into_iter().flat_map(|piece| self.chunker.push(piece)).collect();
         let pending: Vec<_> = full.into_iter().map(|cut| self.store_chunk(cut)).collect();
         Box::pin(stream::iter(pending).buffer_unordered(CONCURRENT_CHUNKS).try_collect())
     }

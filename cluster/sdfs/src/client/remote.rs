@@ -73,7 +73,7 @@ impl RemoteStore {
     /// `Invalid` where there is no first address, or it is none.
     pub fn of_masters(addresses: Vec<String>, key: Option<ClusterKey>) -> Result<Self, FsError> {
         let first = addresses.first().cloned().unwrap_or_default();
-        let route = Route::to_one_of(addresses, Caller::of_command(key), &first);
+        let route = Route::to_masters(addresses, Caller::for_client(key), &first);
         route.map(Self::new).map_err(|error| FsError::Invalid(format!("address {first}: {error}")))
     }
 
@@ -92,7 +92,7 @@ impl RemoteStore {
     /// Has it use the disk, the cache and the connections of a node.
     #[must_use]
     pub fn fetching(self, chunks: &Chunks) -> Self {
-        Self { ring: Arc::new(Ring::of_member(Arc::clone(chunks.holders()))), ..self }
+        Self { ring: Arc::new(Ring::of_member(Arc::clone(chunks.replicas()))), ..self }
     }
 
     /// Asks the node; where another one leads meanwhile, that. Whatever is asked may be asked twice. Returns
@@ -104,7 +104,7 @@ impl RemoteStore {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut deadline = if self.route.changes() { Instant::MAX } else { Instant::MIN };
+        let mut deadline = if self.route.follows_leader() { Instant::MAX } else { Instant::MIN };
         loop {
             let (node, channel) = self.route.get();
             let client = FilesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
@@ -116,7 +116,7 @@ impl RemoteStore {
                 Ok(reply) => return Ok(reply.into_inner()),
                 Err(status) if is_transient(&status) && SystemClock.instant() < deadline => {
                     deadline = deadline.min(SystemClock.instant() + RETRY_TIMEOUT);
-                    self.look_again().await;
+                    self.wait_and_refresh_route().await;
                 }
                 Err(status) => return Err((status, node)),
             }
@@ -124,14 +124,14 @@ impl RemoteStore {
     }
 
     /// Waits a little, and finds out who leads then.
-    pub(super) async fn look_again(&self) {
+    pub(super) async fn wait_and_refresh_route(&self) {
         SystemClock.sleep(RETRY_INTERVAL).await;
-        self.route.look().await;
+        self.route.refresh().await;
     }
 
     /// Returns the index by which a new request expires; `None` where requests are never sent again.
     pub(super) async fn issued_after(&self) -> Result<Option<u64>> {
-        if !self.route.changes() {
+        if !self.route.follows_leader() {
             return Ok(None);
         }
         let known = || self.known_index.lock().unwrap_or_else(PoisonError::into_inner);

@@ -7,8 +7,8 @@ use uuid::Uuid;
 use super::Sdfs;
 use crate::error::{FsError, Result};
 use crate::metadata::command::{Operation, Request};
-use crate::ring::layout::{Disk, Epoch, Node, State};
-use crate::ring::liveness::Watch;
+use crate::ring::layout::{Disk, Node, RingLayout, State};
+use crate::ring::liveness::LivenessTracker;
 
 /// How many nodes have each chunk, where there are as many.
 const REPLICAS: usize = 3;
@@ -16,25 +16,26 @@ const REPLICAS: usize = 3;
 impl Sdfs {
     /// Has the masters agree on who has chunks, where that follows from who is there. Called about twice a
     /// second by the one that leads, with the same watch.
-    pub async fn tend_epoch(
+    pub async fn reconcile_layout(
         &self,
-        watch: &mut Watch,
+        liveness: &mut LivenessTracker,
         present: &BTreeMap<Uuid, Disk>,
         left: &BTreeSet<Uuid>,
         maintained: &BTreeSet<Uuid>,
     ) {
         // So that its wait begins with the term, and not with the first garbage.
         self.knows_all_drafts();
-        let mut epoch = (*self.epoch_now()).clone();
-        if epoch.number == 0 {
-            epoch = Epoch::none(REPLICAS);
+        let mut layout = (*self.current_layout()).clone();
+        if layout.number == 0 {
+            layout = RingLayout::none(REPLICAS);
         }
         let now = self.clock().instant();
-        let Some(next) = watch.next(now, &epoch, present, left, |node| maintained.contains(&node))
+        let Some(next) =
+            liveness.next(now, &layout, present, left, |node| maintained.contains(&node))
         else {
             return;
         };
-        if let Err(error) = self.begin_epoch(next).await {
+        if let Err(error) = self.commit_layout(next).await {
             tracing::debug!(error = %error, "the epoch stays for now");
         }
     }
@@ -43,9 +44,9 @@ impl Sdfs {
     ///
     /// # Errors
     /// `Invalid` where there has been one.
-    pub async fn begin_first_epoch(&self) -> Result<()> {
+    pub async fn initialize_layout(&self) -> Result<()> {
         let node = Node { state: State::Active, disk: Disk { zone: "".into(), weight: 1 } };
-        self.begin_epoch(Epoch {
+        self.commit_layout(RingLayout {
             number: 1,
             replicas: REPLICAS,
             nodes: [(self.node(), node)].into(),
@@ -59,20 +60,46 @@ impl Sdfs {
     /// `Invalid` where it has none, or no other node could take them, or its vote; `NotLeading`.
     pub(crate) async fn decommission(&self, node: Uuid) -> Result<()> {
         self.catch_up().await?;
-        self.check_dispensable(node)?;
-        let epoch = self.epoch_now();
-        let next = epoch.decommission(node);
+        self.check_removable(node)?;
+        let layout = self.current_layout();
+        let next = layout.decommission(node);
         let next = next.map_err(|refusal| FsError::Invalid(refusal.to_string()))?;
-        if next == *epoch { Ok(()) } else { self.begin_epoch(next).await }
+        if next == *layout { Ok(()) } else { self.commit_layout(next).await }
     }
 
-    async fn begin_epoch(&self, epoch: Epoch) -> Result<()> {
-        let (number, nodes) = (epoch.number, epoch.nodes.len());
-        let operation = Operation::Epoch(epoch);
+    async fn commit_layout(&self, layout: RingLayout) -> Result<()> {
+        let (number, nodes) = (layout.number, layout.nodes.len());
+        let operation = Operation::SetLayout(layout);
         self.submit(Request::new(operation), Vec::new()).await?;
         tracing::info!(epoch = number, nodes, "other nodes have chunks from now on");
         // Chunks may have to move.
-        self.chunks().ring_bell();
+        self.chunks().request_repair();
         Ok(())
+    }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Sdfs {
+    pub async fn tend_epoch(
+        &self,
+        a: &mut LivenessTracker,
+        b: &BTreeMap<Uuid, Disk>,
+        c: &BTreeSet<Uuid>,
+        d: &BTreeSet<Uuid>,
+    ) {
+        Self::reconcile_layout(self, a, b, c, d).await
+    }
+    pub async fn begin_first_epoch(&self) -> Result<()> {
+        Self::initialize_layout(self).await
+    }
+    pub fn name_the_missing(&self, e: FsError) -> FsError {
+        Self::explain_lost_quorum(self, e)
+    }
+    pub fn keep_names(&self) {
+        Self::save_voter_names(self)
+    }
+    pub fn homes(&self, p: &str) -> Vec<Uuid> {
+        Self::preferred_nodes(self, p)
     }
 }

@@ -24,20 +24,20 @@ use self::upload::{PutTarget, Upload};
 use crate::chunks::id::ChunkId;
 use crate::chunks::node::Chunks;
 use crate::chunks::references::{Pins, References};
-use crate::chunks::remote_catalog::Remote;
-use crate::chunks::repair::Catalogue;
+use crate::chunks::remote_catalog::RemoteCatalog;
+use crate::chunks::repair::Catalog;
 use crate::chunks::replicas::CONCURRENT_CHUNKS;
 use crate::config::Config;
 use crate::error::{FsError, Result};
 use crate::log::replica::{self, Alone, Lead, Peers as LogPeers, Replica};
 use crate::log::stored::StoredLog;
-use crate::log::transport::{Lines, Network};
+use crate::log::transport::{Network, RaftTransport};
 use crate::metadata::command::{Operation, Request, RequestId};
 use crate::metadata::record::INLINE_BYTES;
 use crate::metadata::table::Table;
 use crate::peers::Addresses;
 use crate::ring::inventory::comparison::{Answer, Summary};
-use crate::ring::layout::Epoch;
+use crate::ring::layout::RingLayout;
 use crate::threads::Threads;
 
 /// The files of a node. Cheap to clone. Disk work is done on the blocking threads of the runtime
@@ -75,7 +75,7 @@ impl Sdfs {
     pub async fn start(config: Config, stored: StoredLog) -> Result<Self> {
         let open = move || Self::assemble(Chunks::open(&config)?, config, stored);
         let fs = Threads::current().blocking(open).await?;
-        tokio::spawn(fs.keep_tidy());
+        tokio::spawn(fs.run_repair());
         Ok(fs)
     }
 
@@ -84,7 +84,7 @@ impl Sdfs {
         let network = || Arc::new(Network::new(&config, Handle::current()));
         let network = config.masters.is_some().then(network);
         let peers: Arc<dyn LogPeers> = match &network {
-            Some(network) => Arc::new(Lines(Arc::clone(network))),
+            Some(network) => Arc::new(RaftTransport(Arc::clone(network))),
             None => Arc::new(Alone),
         };
         let (references, lead, drafts, spilling) = Default::default();
@@ -101,14 +101,14 @@ impl Sdfs {
     }
 
     /// Keeps the node's disk in order for as long as the files are open.
-    pub(crate) fn keep_tidy(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn run_repair(&self) -> impl Future<Output = ()> + use<> {
         // Chunks of writes that a crash cut off are not needed now.
-        self.inner.chunks.ring_bell();
+        self.inner.chunks.request_repair();
         let files = Arc::downgrade(&self.inner);
         self.inner
             .chunks
             .clone()
-            .keep_tidy(move || Some(Arc::new(Self { inner: files.upgrade()? }) as _))
+            .run_repair(move || Some(Arc::new(Self { inner: files.upgrade()? }) as _))
     }
 
     /// Returns the term in which this node leads.
@@ -117,7 +117,7 @@ impl Sdfs {
     /// `NotLeading`, or why nobody does.
     pub(crate) fn own_term(&self) -> Result<Term> {
         let term = self.lead().borrow().own_term;
-        term.ok_or_else(|| self.name_the_missing(FsError::NotLeading))
+        term.ok_or_else(|| self.explain_lost_quorum(FsError::NotLeading))
     }
 
     /// Returns the way to the other masters, where there may be any.
@@ -143,13 +143,13 @@ impl Sdfs {
 
     /// Returns the chunks of the cluster and of this node, which are where the log says.
     pub fn chunks(&self) -> &Chunks {
-        self.inner.chunks.holders().lay_out(&self.epoch_now());
+        self.inner.chunks.replicas().set_layout(&self.current_layout());
         &self.inner.chunks
     }
 
     /// Returns who has chunks, by the log.
-    pub(crate) fn epoch_now(&self) -> Arc<Epoch> {
-        self.inner.table.epoch()
+    pub(crate) fn current_layout(&self) -> Arc<RingLayout> {
+        self.inner.table.layout()
     }
 
     pub(crate) fn clock(&self) -> &ClockRef {
@@ -191,7 +191,7 @@ impl Sdfs {
     /// # Errors
     /// `NotLeading` where no master leads.
     pub(crate) async fn catch_up(&self) -> Result<()> {
-        self.inner.replica.catch_up().await.map_err(|error| self.name_the_missing(error))
+        self.inner.replica.catch_up().await.map_err(|error| self.explain_lost_quorum(error))
     }
 
     /// Writes a file whose bytes are at hand. Returns its etag.
@@ -238,7 +238,7 @@ impl Sdfs {
     /// # Errors
     /// `NotLeading` where no master tells, `Io`.
     pub async fn collect_chunks(&self) -> Result<usize> {
-        self.chunks().tidy(self).await
+        self.chunks().repair(self).await
     }
 
     pub(crate) async fn submit(&self, request: Request, pins: Vec<Pins>) -> Result<()> {
@@ -246,9 +246,9 @@ impl Sdfs {
             .replica
             .submit(request, pins)
             .await
-            .map_err(|error| self.name_the_missing(error))?;
+            .map_err(|error| self.explain_lost_quorum(error))?;
         if self.inner.references.take_garbage() {
-            self.inner.chunks.ring_bell();
+            self.inner.chunks.request_repair();
         }
         Ok(())
     }
@@ -285,7 +285,7 @@ impl Drop for Inner {
     fn drop(&mut self) {
         self.chunks.close();
         // Whoever keeps the disk tidy finds that there is nothing more to do.
-        self.chunks.ring_bell();
+        self.chunks.request_repair();
         if let Some(network) = &self.network {
             network.close();
         }
@@ -293,9 +293,9 @@ impl Drop for Inner {
 }
 
 #[async_trait]
-impl Catalogue for Sdfs {
-    async fn epoch(&self) -> Result<Epoch> {
-        Ok((*self.epoch_now()).clone())
+impl Catalog for Sdfs {
+    async fn layout(&self) -> Result<RingLayout> {
+        Ok((*self.current_layout()).clone())
     }
 
     async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>> {
@@ -320,7 +320,7 @@ impl Catalogue for Sdfs {
         }
         let (leader, network) =
             lead.leader.zip(self.inner.network.as_ref()).ok_or(FsError::NotLeading)?;
-        Remote::new(network.peers().channel(leader)?).unneeded(chunks).await
+        RemoteCatalog::new(network.peers().channel(leader)?).unneeded(chunks).await
     }
 }
 

@@ -13,26 +13,26 @@ const NAMES_FILE: &str = "voters";
 
 impl Sdfs {
     /// Says who is missing where that is why nothing is decided.
-    pub fn name_the_missing(&self, error: FsError) -> FsError {
+    pub fn explain_lost_quorum(&self, error: FsError) -> FsError {
         let outcome = match error {
             FsError::NotLeading => "",
             FsError::Unsettled => "; whether the request was done is not known",
             _ => return error,
         };
-        self.lack_of_majority().map_or(error, |reason| FsError::unavailable(reason + outcome))
+        self.describe_lost_quorum().map_or(error, |reason| FsError::unavailable(reason + outcome))
     }
 
     /// Names the voters that are missing, if the others are no majority.
-    pub(crate) fn lack_of_majority(&self) -> Option<String> {
+    pub(crate) fn describe_lost_quorum(&self) -> Option<String> {
         let voters = self.lead().borrow().voters.clone();
-        self.lack_among(&voters)
+        self.describe_missing(&voters)
     }
 
     /// Refuses to do without a master unless the other voters could decide.
     ///
     /// # Errors
     /// `Invalid`.
-    pub(crate) fn check_dispensable(&self, node: Uuid) -> Result<()> {
+    pub(crate) fn check_removable(&self, node: Uuid) -> Result<()> {
         let mut voters = self.lead().borrow().voters.clone();
         if !voters.remove(&node) {
             return Ok(());
@@ -41,16 +41,16 @@ impl Sdfs {
             let text = "it is the only master that votes: have two more join first";
             return Err(FsError::Invalid(text.to_owned()));
         }
-        self.lack_among(&voters)
+        self.describe_missing(&voters)
             .map_or(Ok(()), |lack| Err(FsError::Invalid(format!("without it {lack}"))))
     }
 
-    fn lack_among(&self, voters: &BTreeSet<Uuid>) -> Option<String> {
-        let missing = voters - &self.chunks().holders().reachable();
+    fn describe_missing(&self, voters: &BTreeSet<Uuid>) -> Option<String> {
+        let missing = voters - &self.chunks().replicas().reachable();
         if missing.is_empty() || 2 * missing.len() < voters.len() {
             return None;
         }
-        let mut known = self.names(&self.kept_names());
+        let mut known = self.names(&self.saved_names());
         let name = |node: &Uuid| known.remove(node).unwrap_or_else(|| node.to_string());
         let mut names: Vec<String> = missing.iter().map(name).collect();
         names.sort();
@@ -62,8 +62,8 @@ impl Sdfs {
     }
 
     /// Writes down what the voters are called, where that is news. Blocks on the disk.
-    pub fn keep_names(&self) {
-        let kept = self.kept_names();
+    pub fn save_voter_names(&self) {
+        let kept = self.saved_names();
         let names = self.names(&kept).into_iter().map(|(node, name)| format!("{node} {name}"));
         let lines: Vec<String> = names.collect();
         let Config { disk, directory, .. } = self.config();
@@ -73,7 +73,7 @@ impl Sdfs {
         }
     }
 
-    fn kept_names(&self) -> String {
+    fn saved_names(&self) -> String {
         let Config { disk, directory, .. } = self.config();
         String::from_utf8(disk.read(&directory.join(NAMES_FILE)).unwrap_or_default())
             .unwrap_or_default()

@@ -81,8 +81,8 @@ impl Sdfs {
             let (fs, pins) = (self.clone(), Arc::clone(&pins));
             async move {
                 let chunks = fs.chunks().clone();
-                let threads = chunks.holders().threads.clone();
-                let bytes = threads.steadily(async move { chunks.get(id).await }).await?;
+                let threads = chunks.replicas().threads.clone();
+                let bytes = threads.in_background(async move { chunks.get(id).await }).await?;
                 // The file's chunks stay until all of it was read.
                 drop(pins);
                 Ok(bytes.slice(part))
@@ -110,11 +110,11 @@ impl Sdfs {
     }
 
     /// Returns the nodes that own most of a file's bytes. One of many chunks has none: it is spread over all.
-    pub fn homes(&self, path: &str) -> Vec<Uuid> {
+    pub fn preferred_nodes(&self, path: &str) -> Vec<Uuid> {
         let Ok((record, _pins)) = self.table().get(path) else { return Vec::new() };
-        let (layout, mut owned) = (self.chunks().layout(), BTreeMap::<Uuid, u64>::new());
+        let (topology, mut owned) = (self.chunks().topology(), BTreeMap::<Uuid, u64>::new());
         for chunk in record.chunks.chunks.iter().filter(|_| !record.chunks.is_indexed) {
-            for owner in layout.placement.owners(chunk.id.key()) {
+            for owner in topology.placement.owners(chunk.id.key()) {
                 *owned.entry(owner).or_default() += u64::from(chunk.length);
             }
         }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::Sdfs;
 use super::upload::PutTarget;
-use crate::chunks::endpoint::Holder as _;
+use crate::chunks::endpoint::ChunkEndpoint as _;
 use crate::chunks::id::ChunkId;
 use crate::chunks::index::{self, DIRECT_CHUNKS};
 use crate::chunks::list::{ChunkList, ChunkRef, length_of};
@@ -89,19 +89,19 @@ impl Draft {
 
 impl Sdfs {
     pub(crate) fn draft(&self) -> Draft {
-        Draft { since: self.reign().ok(), pins: BTreeMap::new() }
+        Draft { since: self.term_and_layout().ok(), pins: BTreeMap::new() }
     }
 
     /// Returns the term in which this node leads, and the number of the epoch.
-    fn reign(&self) -> Result<(Term, u64)> {
-        Ok((self.own_term()?, self.epoch_now().number))
+    fn term_and_layout(&self) -> Result<(Term, u64)> {
+        Ok((self.own_term()?, self.current_layout().number))
     }
 
     /// Tells whether this node has led for long enough that it knows of all drafts. The time counts from the first
     /// question in a term.
     pub(crate) fn knows_all_drafts(&self) -> bool {
         let Ok(term) = self.own_term() else { return false };
-        let grace = if self.epoch_now().nodes.len() > 1 { GRACE } else { Duration::ZERO };
+        let grace = if self.current_layout().nodes.len() > 1 { GRACE } else { Duration::ZERO };
         let (now, mut drafts) = (self.clock().instant(), self.drafts());
         drafts.known.take_if(|(known, _)| *known != term);
         drafts.known.get_or_insert((term, now + grace)).1 <= now
@@ -112,7 +112,7 @@ impl Sdfs {
     /// # Errors
     /// `NotLeading`.
     pub(crate) fn stage(&self, request: Uuid, id: ChunkId) -> Result<bool> {
-        self.hear_of(request, |draft| {
+        self.update_draft(request, |draft| {
             let is_known = self.references().is_needed(&id);
             draft.pins.insert(id, self.references().pin(vec![id]));
             is_known
@@ -124,10 +124,10 @@ impl Sdfs {
     /// # Errors
     /// `NotLeading`.
     pub(crate) fn renew(&self, request: Uuid, stored: Vec<ChunkId>) -> Result<()> {
-        self.hear_of(request, |draft| draft.pin_stored(self.references(), stored))
+        self.update_draft(request, |draft| draft.pin_stored(self.references(), stored))
     }
 
-    fn hear_of<T>(&self, request: Uuid, change: impl FnOnce(&mut Draft) -> T) -> Result<T> {
+    fn update_draft<T>(&self, request: Uuid, change: impl FnOnce(&mut Draft) -> T) -> Result<T> {
         self.own_term()?;
         let (now, mut drafts) = (self.clock().instant(), self.drafts());
         let (heard, draft) = drafts.open.entry(request).or_insert_with(|| (now, self.draft()));
@@ -186,7 +186,7 @@ impl Sdfs {
     /// request.
     pub(crate) async fn submit_draft(&self, mut draft: Draft, request: Request) -> Result<()> {
         loop {
-            let now = Some(self.reign()?);
+            let now = Some(self.term_and_layout()?);
             if draft.since == now {
                 break;
             }
@@ -196,15 +196,15 @@ impl Sdfs {
             }
             let ids = stream::iter(draft.pins.keys().copied().collect::<Vec<_>>());
             ids.map(Ok)
-                .try_for_each_concurrent(CONCURRENT_CHUNKS, |id| self.make_sure_of(id))
+                .try_for_each_concurrent(CONCURRENT_CHUNKS, |id| self.ensure_replicated(id))
                 .await?;
             draft.since = now;
         }
         self.submit(request, draft.pins.into_values().collect()).await
     }
 
-    async fn make_sure_of(&self, id: ChunkId) -> Result<()> {
-        if self.chunks().holders().is_safe(id).await {
+    async fn ensure_replicated(&self, id: ChunkId) -> Result<()> {
+        if self.chunks().replicas().has_write_quorum(id).await {
             return Ok(());
         }
         let gone = |error| {
@@ -215,7 +215,7 @@ impl Sdfs {
 
     /// Stores a chunk, and keeps it until somebody refers to it.
     pub(crate) async fn store_chunk(&self, pieces: Vec<Bytes>) -> Result<StoredChunk> {
-        let (chunk, content) = self.chunks().holders().name(pieces).await?;
+        let (chunk, content) = self.chunks().replicas().make_chunk(pieces).await?;
         let pins = self.references().pin(vec![chunk.id]);
         self.put_chunk(chunk.id, content).await?;
         Ok(StoredChunk { chunk, pins })
@@ -224,9 +224,9 @@ impl Sdfs {
     /// Stores a chunk that is pinned. Where a majority of its owners is not to be had, a master that decides alone
     /// keeps it beside its log: the record will be no safer than that.
     pub(crate) async fn put_chunk(&self, id: ChunkId, content: Bytes) -> Result<()> {
-        let put = self.chunks().holders().put(id, &content).await;
+        let put = self.chunks().replicas().put(id, &content).await;
         if put.is_err() && self.lead().borrow().voters.iter().eq([&self.node()]) {
-            return self.chunks().shelf().put(id, content).await;
+            return self.chunks().local().put(id, content).await;
         }
         put
     }

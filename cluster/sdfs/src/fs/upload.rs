@@ -38,14 +38,14 @@ pub(crate) type Cut<T> = (Vec<Bytes>, Arc<OnceLock<T>>);
 
 /// Cuts bytes into chunks, and keeps their order while they are stored in any.
 #[derive(Debug)]
-pub(crate) struct Cutter<T> {
+pub(crate) struct Chunker<T> {
     /// Bytes that do not fill a chunk yet.
     buffer: Vec<Bytes>,
     buffered_bytes: usize,
     slots: Vec<Arc<OnceLock<T>>>,
 }
 
-impl<T> Cutter<T> {
+impl<T> Chunker<T> {
     pub(crate) fn new() -> Self {
         Self { buffer: Vec::new(), buffered_bytes: 0, slots: Vec::new() }
     }
@@ -102,18 +102,18 @@ pub(crate) struct Upload {
     fs: Sdfs,
     draft: Draft,
     target: PutTarget,
-    cutter: Cutter<StoredChunk>,
+    chunker: Chunker<StoredChunk>,
 }
 
 impl Upload {
     pub(crate) fn new(fs: Sdfs, target: PutTarget) -> Self {
-        Self { draft: fs.draft(), fs, target, cutter: Cutter::new() }
+        Self { draft: fs.draft(), fs, target, chunker: Chunker::new() }
     }
 
     /// Takes the next bytes and returns the chunks that they fill. All must have been waited for
     /// before the upload is completed.
     pub(crate) fn push(&mut self, bytes: Bytes) -> Vec<PendingChunk> {
-        self.cutter.push(bytes).into_iter().map(|cut| self.store(cut)).collect()
+        self.chunker.push(bytes).into_iter().map(|cut| self.store(cut)).collect()
     }
 
     /// Stores the last chunk and makes the file visible. Returns its etag.
@@ -122,23 +122,24 @@ impl Upload {
     /// `Invalid` where a chunk was not waited for; `AlreadyExists` or `Precondition` where the
     /// condition does not hold; `Full`, `Io`, `Failed`.
     pub(crate) async fn complete(mut self) -> Result<Uuid> {
-        if let Some(tail) = self.cutter.small().filter(|all| self.fs.has_inline_budget(all.len())) {
+        if let Some(tail) = self.chunker.small().filter(|all| self.fs.has_inline_budget(all.len()))
+        {
             let (etag, size) = (self.target.request_id.uuid, tail.len() as u64);
             self.fs.check_space(size)?;
             let request = self.target.request(Record { size, tail, ..Record::default() });
             return self.fs.submit(request, Vec::new()).await.map(|()| etag);
         }
-        if let Some(last) = self.cutter.cut() {
+        if let Some(last) = self.chunker.cut() {
             self.store(last).await?;
         }
-        let chunks = self.cutter.finish()?.into_iter().map(|it| self.draft.keep(it)).collect();
+        let chunks = self.chunker.finish()?.into_iter().map(|it| self.draft.keep(it)).collect();
         Box::pin(self.fs.put_chunks(self.draft, self.target, chunks)).await
     }
 
     fn store(&self, (pieces, slot): Cut<StoredChunk>) -> PendingChunk {
-        let (fs, threads) = (self.fs.clone(), self.fs.chunks().holders().threads.clone());
+        let (fs, threads) = (self.fs.clone(), self.fs.chunks().replicas().threads.clone());
         Box::pin(async move {
-            let stored = threads.steadily(async move { fs.store_chunk(pieces).await }).await?;
+            let stored = threads.in_background(async move { fs.store_chunk(pieces).await }).await?;
             slot.set(stored).expect("a chunk is stored once");
             Ok(())
         })

@@ -13,7 +13,7 @@ use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_raft::{Group, wire};
 use uuid::Uuid;
 
-use super::image::{Known, Replay};
+use super::image::{Image, Replay};
 use super::snapshot;
 use super::transport::fetch_snapshot;
 use crate::error::{FsError, Result};
@@ -21,7 +21,7 @@ use crate::error::{FsError, Result};
 /// The records of a cluster at one index of its log.
 pub struct Backup {
     pub cluster_id: Uuid,
-    pub(super) known: Known,
+    pub(super) image: Image,
 }
 
 impl Backup {
@@ -30,10 +30,10 @@ impl Backup {
     /// # Errors
     /// `Remote`.
     pub async fn take(master: MastersClient<Connection>, cluster_id: Uuid) -> Result<Self> {
-        let mut known = fetch_snapshot(master).await?;
+        let mut image = fetch_snapshot(master).await?;
         // They may never be committed.
-        known.saved.entries.clear();
-        Ok(Self { cluster_id, known })
+        image.saved.entries.clear();
+        Ok(Self { cluster_id, image })
     }
 
     /// Writes it into a file of this machine, whole or not at all.
@@ -43,7 +43,7 @@ impl Backup {
     pub fn write(self, path: &Path) -> Result<()> {
         let first =
             proto::Frame { cluster_id: wire::bytes(self.cluster_id), ..proto::Frame::default() };
-        snapshot::write(&disk(), path, 0, std::iter::once(first).chain(self.known.into_frames()))
+        snapshot::write(&disk(), path, 0, std::iter::once(first).chain(self.image.into_frames()))
     }
 
     /// Reads it from a file of this machine.
@@ -54,12 +54,12 @@ impl Backup {
         let mut replay = Replay::new(Group::default());
         snapshot::read(&disk(), path, &mut replay)?;
         let none = || FsError::corrupt(path.display().to_string(), "it is no backup");
-        Ok(Self { cluster_id: replay.cluster_id.ok_or_else(none)?, known: replay.finish() })
+        Ok(Self { cluster_id: replay.cluster_id.ok_or_else(none)?, image: replay.finish() })
     }
 
     /// Says how much it has, for people.
     pub fn describe(&self) -> String {
-        let Known { state, saved } = &self.known;
+        let Image { state, saved } = &self.image;
         let in_chunks =
             state.records.files().filter(|(_, record)| !record.chunks.chunks.is_empty());
         let (files, index, in_chunks) = (state.records.len(), saved.base.index, in_chunks.count());

@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use prost::Message as _;
 use rainstorm_base::format::Format;
 use rainstorm_proto::files as proto;
-use rainstorm_raft::{Ballot, Entry, Group, Position, Saved, wire};
+use rainstorm_raft::{Entry, Group, HardState, PersistentState, Position, wire};
 use uuid::Uuid;
 
-use crate::chunks::wire::{epoch_from_wire, epoch_to_wire};
+use crate::chunks::wire::{layout_from_wire, layout_to_wire};
 use crate::error::{FsError, Result};
-use crate::metadata::deduplication::Answered;
+use crate::metadata::deduplication::CompletedRequest;
 use crate::metadata::table::State;
 
 /// The bytes of records with which a frame of a snapshot is full.
@@ -19,13 +19,13 @@ const FORMAT: Format = Format::new("Raft frame", 1);
 
 /// What is known at a place of the log.
 #[derive(Debug, Clone)]
-pub struct Known {
+pub struct Image {
     /// What the records are at `saved.base`.
     pub(crate) state: State,
-    pub(crate) saved: Saved,
+    pub(crate) saved: PersistentState,
 }
 
-impl Known {
+impl Image {
     /// Returns the frames of a snapshot: the records, and last all else.
     pub(crate) fn into_frames(self) -> impl Iterator<Item = proto::Frame> {
         let end = self.end();
@@ -48,7 +48,7 @@ impl Known {
     /// Returns all but the records.
     fn end(&self) -> proto::Frame {
         let Self { state, saved } = self;
-        let request = |Answered { id, index, at_ms, outcome }| proto::Request {
+        let request = |CompletedRequest { id, index, at_ms, outcome }| proto::Request {
             id: wire::bytes(id),
             index,
             at_ms,
@@ -62,10 +62,10 @@ impl Known {
             now_ms: state.now_ms,
             passed_ms: state.passed_ms,
             requests: state.recent.iter().map(request).collect(),
-            epoch: Some(epoch_to_wire(&state.epoch)),
+            epoch: Some(layout_to_wire(&state.layout)),
         };
         proto::Frame {
-            ballot: Some(saved.ballot.into()),
+            ballot: Some(saved.hard_state.into()),
             entries: saved.entries.iter().map(Into::into).collect(),
             base: Some(base),
             total: Some(state.records.len() as u64),
@@ -78,7 +78,7 @@ impl Known {
 pub(crate) struct Replay {
     /// Whose backup it is, if it is one.
     pub(super) cluster_id: Option<Uuid>,
-    known: Known,
+    image: Image,
     entries: VecDeque<Entry>,
     /// How many records the snapshot has, as its last frame says.
     total: Option<u64>,
@@ -89,12 +89,12 @@ pub(crate) struct Replay {
 impl Replay {
     /// Begins with nothing, and a group that holds unless a frame names another.
     pub(crate) fn new(group: Group) -> Self {
-        let (ballot, base) = (Ballot::default(), Position::default());
-        let saved = Saved { ballot, base, group, entries: Vec::new() };
-        let known = Known { state: State::default(), saved };
+        let (hard_state, base) = (HardState::default(), Position::default());
+        let saved = PersistentState { hard_state, base, group, entries: Vec::new() };
+        let image = Image { state: State::default(), saved };
         Self {
             cluster_id: None,
-            known,
+            image,
             entries: VecDeque::new(),
             total: None,
             is_replicated: false,
@@ -107,13 +107,21 @@ impl Replay {
     /// `Corrupt`, or `Invalid` if a newer release wrote it.
     pub(crate) fn take(&mut self, frame: proto::Frame, file: &str) -> Result<()> {
         let damaged = |reason: &str| FsError::corrupt(file, reason);
-        let proto::Frame { mutations, total, ballot, entries, base, cluster_id, version } = frame;
+        let proto::Frame {
+            mutations,
+            total,
+            ballot: hard_state,
+            entries,
+            base,
+            cluster_id,
+            version,
+        } = frame;
         let supported = FORMAT.check(version).and_then(|()| wire::check_entries(&entries));
         supported.map_err(|newer| FsError::unsupported(file, newer))?;
         self.cluster_id = self.cluster_id.or(Uuid::from_slice(&cluster_id).ok());
-        let Known { state, saved } = &mut self.known;
+        let Image { state, saved } = &mut self.image;
         self.total = total;
-        self.is_replicated |= base.is_some() || ballot.is_some() || !entries.is_empty();
+        self.is_replicated |= base.is_some() || hard_state.is_some() || !entries.is_empty();
         for proto::Mutation { path, record } in mutations {
             match record {
                 Some(record) => {
@@ -129,10 +137,10 @@ impl Replay {
             saved.group = group.ok_or_else(|| damaged("it does not tell who decides"))?;
             saved.base = base.at.unwrap_or_default().into();
             (state.now_ms, state.passed_ms) = (base.now_ms, base.passed_ms);
-            if let Some(epoch) = base.epoch {
+            if let Some(layout) = base.epoch {
                 let unknown =
                     || FsError::unsupported(file, "its ring layout is of a newer release");
-                state.epoch = epoch_from_wire(epoch).ok_or_else(unknown)?.into();
+                state.layout = layout_from_wire(layout).ok_or_else(unknown)?.into();
             }
             (state.index, state.recent.forgotten) = (base.applied, base.forgotten);
             for request in base.requests {
@@ -141,10 +149,10 @@ impl Replay {
                 // Versions before wrote the time of day.
                 let at_ms = request.at_ms.min(state.passed_ms);
                 let (index, outcome) = (request.index, request.outcome());
-                state.recent.note(Answered { id, index, at_ms, outcome });
+                state.recent.note(CompletedRequest { id, index, at_ms, outcome });
             }
         }
-        saved.ballot = ballot.map_or(saved.ballot, Into::into);
+        saved.hard_state = hard_state.map_or(saved.hard_state, Into::into);
         for entry in entries {
             let entry = wire::entry(entry).ok_or_else(|| damaged("an entry is none"))?;
             let next = saved.base.index + 1;
@@ -163,7 +171,7 @@ impl Replay {
     /// # Errors
     /// `Corrupt`.
     pub(crate) fn check_complete(&self, file: &str) -> Result<()> {
-        if self.total != Some(self.known.state.records.len() as u64) {
+        if self.total != Some(self.image.state.records.len() as u64) {
             return Err(FsError::corrupt(file, "it has no end"));
         }
         Ok(())
@@ -173,14 +181,14 @@ impl Replay {
         self.is_replicated
     }
 
-    pub(crate) fn finish(self) -> Known {
-        let Self { mut known, entries, is_replicated, .. } = self;
-        if !is_replicated && !known.state.records.is_empty() {
+    pub(crate) fn finish(self) -> Image {
+        let Self { mut image, entries, is_replicated, .. } = self;
+        if !is_replicated && !image.state.records.is_empty() {
             // As if one entry had said all of it.
-            known.saved.base = Position { term: 1, index: 1 };
-            known.saved.ballot.term = 1;
+            image.saved.base = Position { term: 1, index: 1 };
+            image.saved.hard_state.term = 1;
         }
-        known.saved.entries = entries.into();
-        known
+        image.saved.entries = entries.into();
+        image
     }
 }

@@ -7,11 +7,11 @@ use std::thread::JoinHandle;
 use prost::Message as _;
 use rainstorm_base::disk::DiskRef;
 use rainstorm_proto::files as proto;
-use rainstorm_raft::{Ballot, Entry, Group};
+use rainstorm_raft::{Entry, Group, HardState};
 
-use super::image::{Known, Replay};
+use super::image::{Image, Replay};
 use super::snapshot::{self, decode_frame, numbered};
-use super::wal::{AppendError, Log};
+use super::wal::{AppendError, Wal};
 use crate::error::{FsError, Result};
 use crate::space;
 
@@ -28,7 +28,7 @@ const SUPERSEDED: &str = "the masters were recovered or restored without this on
 pub(crate) struct Journal {
     disk: DiskRef,
     directory: PathBuf,
-    log: Log,
+    log: Wal,
     /// The log's size after which a snapshot is to replace it.
     snapshot_after_bytes: u64,
     snapshot: Option<JoinHandle<Result<()>>>,
@@ -44,15 +44,15 @@ impl Journal {
         directory: &Path,
         snapshot_after_bytes: u64,
         group: Group,
-    ) -> Result<(Self, Known)> {
+    ) -> Result<(Self, Image)> {
         let directory = directory.join(DIRECTORY);
         if disk.exists(&directory.join(SUPERSEDED_FILE)) {
             return Err(FsError::corrupt(directory.display().to_string(), SUPERSEDED));
         }
         prepare(&disk, &directory)
             .map_err(FsError::io(format!("prepare {}", directory.display())))?;
-        let (log, known) = recover(&disk, &directory, group)?;
-        Ok((Self { disk, directory, log, snapshot_after_bytes, snapshot: None }, known))
+        let (log, image) = recover(&disk, &directory, group)?;
+        Ok((Self { disk, directory, log, snapshot_after_bytes, snapshot: None }, image))
     }
 
     /// Saves what a node promises and the entries that it takes, durably and with one write.
@@ -61,11 +61,11 @@ impl Journal {
     /// See [`AppendError`].
     pub(crate) fn save(
         &mut self,
-        ballot: Option<Ballot>,
+        hard_state: Option<HardState>,
         entries: &[Entry],
     ) -> Result<(), AppendError> {
         let frame = proto::Frame {
-            ballot: ballot.map(Into::into),
+            ballot: hard_state.map(Into::into),
             entries: entries.iter().map(Into::into).collect(),
             ..proto::Frame::default()
         };
@@ -87,7 +87,7 @@ impl Journal {
     }
 
     /// Tells whether the disk is full, and a snapshot of at most so many bytes would both fit and free half of what is here.
-    pub(super) fn wastes_room(&self, snapshot_bytes: impl FnOnce() -> u64) -> bool {
+    pub(super) fn should_reclaim_space(&self, snapshot_bytes: impl FnOnce() -> u64) -> bool {
         let is_idle = self.snapshot.is_none() && !self.log.is_empty();
         let space = is_idle.then(|| self.disk.space(&self.directory).ok()).flatten();
         let Some(space) = space.filter(|space| space::is_full(*space)) else { return false };
@@ -108,9 +108,9 @@ impl Journal {
     ///
     /// # Errors
     /// `Unknown`.
-    pub(crate) fn shorten(&mut self, known: Known) -> Result<(), AppendError> {
+    pub(crate) fn compact(&mut self, image: Image) -> Result<(), AppendError> {
         let next = self.log.next_sequence();
-        match Log::create(&self.disk, &self.directory, next) {
+        match Wal::create(&self.disk, &self.directory, next) {
             Ok(log) => self.log = log,
             Err(AppendError::Refused(error)) => {
                 self.postpone(&error);
@@ -119,7 +119,7 @@ impl Journal {
             Err(unknown) => return Err(unknown),
         }
         let (disk, directory) = (Arc::clone(&self.disk), self.directory.clone());
-        let write = move || write(&disk, &directory, next - 1, known);
+        let write = move || write(&disk, &directory, next - 1, image);
         match std::thread::Builder::new().name("sdfs-snapshot".into()).spawn(write) {
             Ok(thread) => self.snapshot = Some(thread),
             Err(error) => self.postpone(&FsError::io("start a thread")(error)),
@@ -131,13 +131,13 @@ impl Journal {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn replace(&mut self, known: Known) -> Result<()> {
+    pub(crate) fn replace(&mut self, image: Image) -> Result<()> {
         self.finish_snapshot();
-        write(&self.disk, &self.directory, self.log.next_sequence() - 1, known)
+        write(&self.disk, &self.directory, self.log.next_sequence() - 1, image)
     }
 
     /// Takes note of a snapshot that is finished.
-    pub(crate) fn tidy(&mut self) {
+    pub(crate) fn poll_snapshot(&mut self) {
         if self.snapshot.as_ref().is_some_and(JoinHandle::is_finished) {
             self.finish_snapshot();
         }
@@ -167,9 +167,9 @@ impl Drop for Journal {
 }
 
 /// Writes a snapshot of all up to a frame, and removes what it covers.
-fn write(disk: &DiskRef, directory: &Path, sequence: u64, known: Known) -> Result<()> {
+fn write(disk: &DiskRef, directory: &Path, sequence: u64, image: Image) -> Result<()> {
     let path = directory.join(format!("snapshot-{sequence:016x}"));
-    snapshot::write(disk, &path, sequence, known.into_frames())?;
+    snapshot::write(disk, &path, sequence, image.into_frames())?;
     remove_covered(disk, directory)
 }
 
@@ -185,7 +185,7 @@ fn prepare(disk: &DiskRef, directory: &Path) -> std::io::Result<()> {
 }
 
 /// Reads the newest snapshot and the logs behind it.
-fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Log, Known)> {
+fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Wal, Image)> {
     let mut replay = Replay::new(group);
     let mut covered = 0;
     let snapshots = numbered(disk, directory, "snapshot-")?;
@@ -194,7 +194,7 @@ fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Log, Known
     }
     let mut last = None;
     for (_, path) in numbered(disk, directory, "log-")? {
-        let (log, payloads) = Log::open(disk, &path, covered + 1)?;
+        let (log, payloads) = Wal::open(disk, &path, covered + 1)?;
         let name = path.display().to_string();
         if log.next_sequence() - (payloads.len() as u64) > covered + 1 {
             return Err(FsError::corrupt(
@@ -213,18 +213,18 @@ fn recover(disk: &DiskRef, directory: &Path, group: Group) -> Result<(Log, Known
         let name = directory.display().to_string();
         return Err(FsError::corrupt(name, "its snapshot or its log is missing"));
     }
-    let known = replay.finish();
+    let image = replay.finish();
     let goes_on = last.as_ref().is_some_and(|log| log.next_sequence() == covered + 1);
     if !is_replicated || (last.is_some() && !goes_on) {
         // Nothing says yet who decides; or frames of the log before the last one are covered by no snapshot.
-        write(disk, directory, covered, known.clone())?;
+        write(disk, directory, covered, image.clone())?;
     }
     let log = match last.filter(|_| goes_on) {
         Some(log) => log,
-        None => Log::create(disk, directory, covered + 1).map_err(AppendError::into_error)?,
+        None => Wal::create(disk, directory, covered + 1).map_err(AppendError::into_error)?,
     };
     remove_covered(disk, directory)?;
-    Ok((log, known))
+    Ok((log, image))
 }
 
 /// Removes what an interrupted rotation left: snapshots but the newest, and logs that the newest

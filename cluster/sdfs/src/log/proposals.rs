@@ -54,7 +54,7 @@ impl Proposals {
     }
 
     /// Answers what was asked too long ago. It may still be decided.
-    pub(super) fn give_up(&mut self, is_old: impl Fn(Instant) -> bool) {
+    pub(super) fn expire(&mut self, is_old: impl Fn(Instant) -> bool) {
         while let Some(first) = self.0.pop_front_if(|first| is_old(first.since)) {
             answer(first.replies, &Err(FsError::Unsettled));
         }

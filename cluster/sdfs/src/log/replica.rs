@@ -12,8 +12,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use uuid::Uuid;
 
-use super::driver::Keeper;
-use super::image::Known;
+use super::driver::Driver;
+use super::image::Image;
 use super::stored::StoredLog;
 use crate::chunks::references::{Pins, References};
 use crate::error::{FsError, Result};
@@ -29,7 +29,7 @@ pub(crate) trait Peers: Debug + Send + Sync {
     fn send(&self, to: Uuid, message: Message);
 
     /// Asks a node for all that it knows.
-    fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Known>>;
+    fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Image>>;
 }
 
 /// There are no others.
@@ -39,7 +39,7 @@ pub(crate) struct Alone;
 impl Peers for Alone {
     fn send(&self, _to: Uuid, _message: Message) {}
 
-    fn fetch(&self, _from: Uuid) -> BoxFuture<'static, Result<Known>> {
+    fn fetch(&self, _from: Uuid) -> BoxFuture<'static, Result<Image>> {
         Box::pin(std::future::ready(Err(FsError::NotLeading)))
     }
 }
@@ -74,7 +74,7 @@ pub struct Progress {
 }
 
 /// What is asked of the thread.
-pub(super) enum Asked {
+pub(super) enum Input {
     Change {
         request: Request,
         pins: Vec<Pins>,
@@ -86,11 +86,11 @@ pub(super) enum Asked {
     },
     Message(Uuid, Message),
     /// What [`Peers::fetch`] brought.
-    Fetched(Result<Box<Known>>),
-    Know(oneshot::Sender<Known>),
+    Fetched(Result<Box<Image>>),
+    Image(oneshot::Sender<Image>),
     Progress(oneshot::Sender<Progress>),
     /// All masters that are there.
-    Tend(BTreeSet<Uuid>),
+    ReconcileVoters(BTreeSet<Uuid>),
     Add {
         node: Uuid,
         present: BTreeSet<Uuid>,
@@ -119,7 +119,7 @@ pub(crate) struct Config {
 /// Hands requests to the thread.
 #[derive(Debug)]
 pub struct Replica {
-    asked: Option<mpsc::Sender<Asked>>,
+    input: Option<mpsc::Sender<Input>>,
     thread: Option<JoinHandle<()>>,
     lead: watch::Receiver<Lead>,
     failure: Arc<OnceLock<FsError>>,
@@ -135,15 +135,15 @@ impl Replica {
         references: Arc<References>,
         runtime: Handle,
     ) -> Result<(Self, Arc<Table>)> {
-        let (asked, queue) = mpsc::channel(QUEUE);
+        let (input, queue) = mpsc::channel(QUEUE);
         let lead = config.lead.subscribe();
-        let keeper = Keeper::open(config, references, runtime, asked.downgrade())?;
-        let (table, failure) = (Arc::clone(keeper.table()), keeper.failure());
+        let driver = Driver::open(config, references, runtime, input.downgrade())?;
+        let (table, failure) = (Arc::clone(driver.table()), driver.failure());
         let thread = std::thread::Builder::new()
             .name("sdfs-log".into())
-            .spawn(move || keeper.run(queue))
+            .spawn(move || driver.run(queue))
             .map_err(FsError::io("start the log's thread"))?;
-        Ok((Self { asked: Some(asked), thread: Some(thread), lead, failure }, table))
+        Ok((Self { input: Some(input), thread: Some(thread), lead, failure }, table))
     }
 
     /// Has a request done and returns once that is durable. `pins` keep its chunks until then.
@@ -152,7 +152,7 @@ impl Replica {
     /// `NotFound`, `AlreadyExists`, `Precondition`; `NotLeading` and `Unsettled` where another node decides;
     /// `Io` and `Failed` where the log cannot be written.
     pub(crate) async fn submit(&self, request: Request, pins: Vec<Pins>) -> Result<()> {
-        self.ask(|reply| Asked::Change { request, pins, reply }).await?
+        self.ask(|reply| Input::Change { request, pins, reply }).await?
     }
 
     /// Returns once the table says all that has been decided until now.
@@ -163,7 +163,7 @@ impl Replica {
         if self.lead.borrow().is_alone() {
             return Ok(());
         }
-        self.ask(|reply| Asked::Read { reply }).await?
+        self.ask(|reply| Input::Read { reply }).await?
     }
 
     /// Returns who leads, now and after each change.
@@ -177,35 +177,35 @@ impl Replica {
     }
 
     /// Takes what another node says.
-    pub(crate) async fn hear(&self, from: Uuid, message: Message) {
-        if let Some(asked) = &self.asked {
+    pub(crate) async fn handle_message(&self, from: Uuid, message: Message) {
+        if let Some(input) = &self.input {
             // Messages may get lost.
-            let _ = asked.send(Asked::Message(from, message)).await;
+            let _ = input.send(Input::Message(from, message)).await;
         }
     }
 
     /// Stops taking part in the log, because this release cannot read what the leader sends.
     pub(crate) async fn fail(&self, error: FsError) {
-        if let Some(asked) = &self.asked {
+        if let Some(input) = &self.input {
             // The thread has ended otherwise.
-            let _ = asked.send(Asked::Fail(error)).await;
+            let _ = input.send(Input::Fail(error)).await;
         }
     }
 
     /// Returns all that this node knows.
-    pub(crate) async fn know(&self) -> Result<Known> {
-        self.ask(Asked::Know).await
+    pub(crate) async fn image(&self) -> Result<Image> {
+        self.ask(Input::Image).await
     }
 
     pub async fn progress(&self) -> Result<Progress> {
-        self.ask(Asked::Progress).await
+        self.ask(Input::Progress).await
     }
 
     /// Lets those decide that are there, if this node leads.
-    pub async fn tend(&self, present: BTreeSet<Uuid>) {
-        if let Some(asked) = &self.asked {
+    pub async fn reconcile_voters(&self, present: BTreeSet<Uuid>) {
+        if let Some(input) = &self.input {
             // There will be another time.
-            let _ = asked.send(Asked::Tend(present)).await;
+            let _ = input.send(Input::ReconcileVoters(present)).await;
         }
     }
 
@@ -214,7 +214,7 @@ impl Replica {
     /// # Errors
     /// `Invalid` where there is no such voter; others may pass.
     pub(crate) async fn add(&self, node: Uuid, present: BTreeSet<Uuid>) -> Result<()> {
-        self.ask(|reply| Asked::Add { node, present, reply }).await?
+        self.ask(|reply| Input::Add { node, present, reply }).await?
     }
 
     /// Takes a node out of the log, which does not forget it.
@@ -222,32 +222,32 @@ impl Replica {
     /// # Errors
     /// `NotLeading`; `Invalid` where that is not possible now.
     pub(crate) async fn remove(&self, node: Uuid) -> Result<()> {
-        self.ask(|reply| Asked::Remove { node, reply }).await?
+        self.ask(|reply| Input::Remove { node, reply }).await?
     }
 
     /// Has another node lead, if there is one that can.
     pub async fn hand_over(&self) {
-        if let Some(asked) = &self.asked {
+        if let Some(input) = &self.input {
             // Who leads is told by `lead`.
-            let _ = asked.send(Asked::HandOver).await;
+            let _ = input.send(Input::HandOver).await;
         }
     }
 
     /// Ends the node's part in the log, and waits for a snapshot that is being written.
     pub async fn stop(&self) {
-        if let Some(asked) = &self.asked
-            && asked.send(Asked::Stop).await.is_ok()
+        if let Some(input) = &self.input
+            && input.send(Input::Stop).await.is_ok()
         {
-            asked.closed().await;
+            input.closed().await;
         }
     }
 
-    async fn ask<T>(&self, asked: impl FnOnce(oneshot::Sender<T>) -> Asked) -> Result<T> {
+    async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> Input) -> Result<T> {
         // The node is stopping, and another one may answer.
         let gone = || FsError::Unsettled;
-        let queue = self.asked.as_ref().ok_or_else(gone)?;
+        let queue = self.input.as_ref().ok_or_else(gone)?;
         let (reply, replied) = oneshot::channel();
-        queue.send(asked(reply)).await.map_err(|_| gone())?;
+        queue.send(input(reply)).await.map_err(|_| gone())?;
         replied.await.map_err(|_| gone())
     }
 }
@@ -255,9 +255,17 @@ impl Replica {
 impl Drop for Replica {
     /// Waits for what was handed over, so that the directory is quiet afterwards.
     fn drop(&mut self) {
-        self.asked = None;
+        self.input = None;
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
+    }
+}
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+impl Replica {
+    pub async fn tend(&self, p: BTreeSet<Uuid>) {
+        Self::reconcile_voters(self, p).await
     }
 }

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rainstorm_base::timeline::{TIMELINE_TERMS, timeline_start};
-use rainstorm_raft::{Ballot, Content, Entry, Group, Position, Term};
+use rainstorm_raft::{Content, Entry, Group, HardState, Position, Term};
 use uuid::Uuid;
 
 use super::backup::Backup;
-use super::image::Known;
+use super::image::Image;
 use super::journal::{DIRECTORY, Journal};
 use super::snapshot::numbered;
 use crate::config::Config;
@@ -30,7 +30,7 @@ pub(super) fn supersedes(term: Term, own: Term) -> bool {
 #[derive(Debug)]
 pub struct StoredLog {
     pub(super) journal: Journal,
-    pub known: Known,
+    pub image: Image,
 }
 
 impl StoredLog {
@@ -64,9 +64,9 @@ impl StoredLog {
 
     fn open(config: &Config, group: Group) -> Result<Self> {
         let Config { disk, directory, snapshot_after_bytes, .. } = config;
-        let (journal, known) =
+        let (journal, image) =
             Journal::open(Arc::clone(disk), directory, *snapshot_after_bytes, group)?;
-        Ok(Self { journal, known })
+        Ok(Self { journal, image })
     }
 
     /// Returns where its files are.
@@ -76,7 +76,7 @@ impl StoredLog {
 
     /// Returns where it ends.
     pub fn last(&self) -> Position {
-        self.known.saved.entries.last().map_or(self.known.saved.base, |entry| entry.at)
+        self.image.saved.entries.last().map_or(self.image.saved.base, |entry| entry.at)
     }
 
     /// Tells whether it has never had an entry.
@@ -86,7 +86,7 @@ impl StoredLog {
 
     /// Tells whether a node is its only master.
     pub fn is_only_of(&self, node: Uuid) -> bool {
-        let saved = &self.known.saved;
+        let saved = &self.image.saved;
         let changed = saved.entries.iter().rev().find_map(|entry| match &entry.content {
             Content::Group(group) => Some(group),
             _ => None,
@@ -100,18 +100,19 @@ impl StoredLog {
     /// `Io`.
     pub fn force(&mut self, node: Uuid, now_ms: i64) -> Result<()> {
         // A backup knows nothing of the timelines that were begun after it, and the time of day does.
-        let timeline =
-            (now_ms / 1000).unsigned_abs().max(self.known.saved.ballot.term / TIMELINE_TERMS + 1);
+        let timeline = (now_ms / 1000)
+            .unsigned_abs()
+            .max(self.image.saved.hard_state.term / TIMELINE_TERMS + 1);
         let term = timeline * TIMELINE_TERMS;
         let at = Position { term, index: self.last().index + 1 };
-        self.known.saved.ballot = Ballot { term, vote: Some(node) };
-        self.known.saved.entries.push(Entry { at, content: Content::Group(Group::of(node)) });
-        self.journal.replace(self.known.clone())
+        self.image.saved.hard_state = HardState { term, vote: Some(node) };
+        self.image.saved.entries.push(Entry { at, content: Content::Group(Group::of(node)) });
+        self.journal.replace(self.image.clone())
     }
 
     /// Tells whether it has not run since it was forced.
     pub(super) fn is_newly_forced(&self) -> bool {
-        let term = self.known.saved.ballot.term;
+        let term = self.image.saved.hard_state.term;
         term > 0 && term.is_multiple_of(TIMELINE_TERMS)
     }
 
@@ -120,7 +121,7 @@ impl StoredLog {
     /// # Errors
     /// `Io`.
     pub fn restore(&mut self, backup: Backup, node: Uuid, now_ms: i64) -> Result<()> {
-        self.known = backup.known;
+        self.image = backup.image;
         self.force(node, now_ms)
     }
 

@@ -18,7 +18,7 @@ use super::image::Replay;
 use super::replica::{Alone, Config, Replica};
 use super::snapshot::numbered;
 use super::stored::StoredLog;
-use super::wal::Log;
+use super::wal::Wal;
 use crate::error::{FsError, Result};
 use crate::metadata::command::{Condition, Operation, Request};
 use crate::metadata::record::Record;
@@ -140,7 +140,7 @@ async fn a_file_that_is_missing_or_has_lost_its_header_is_damage() {
 async fn a_log_that_went_on_behind_the_next_one_is_read_and_kept() {
     let directory = tempfile::tempdir().unwrap();
     let (_, states) = written(directory.path()).await;
-    Log::create(&disk(), &directory.path().join("records"), 4).unwrap();
+    Wal::create(&disk(), &directory.path().join("records"), 4).unwrap();
     for _ in 0..3 {
         assert_eq!(open(directory.path()).unwrap().1, states.last().unwrap().1);
     }
@@ -181,7 +181,7 @@ async fn a_directory_of_the_version_before_is_taken_over() {
     let directory = tempfile::tempdir().unwrap();
     let records = directory.path().join("records");
     fs::create_dir(&records).unwrap();
-    let mut log = Log::create(&disk(), &records, 1).unwrap();
+    let mut log = Wal::create(&disk(), &records, 1).unwrap();
     for path in ["a", "b", "c"] {
         let Operation::Put { record, .. } = put(path, "old").operation else { unreachable!() };
         let record = Some((&record).into());
@@ -207,9 +207,9 @@ async fn a_directory_of_the_version_before_is_taken_over() {
 fn frames_entries_and_ring_layouts_of_a_newer_release_are_not_damage() {
     use rainstorm_proto::{chunks, log};
     let node = chunks::Node { node: vec![1; 16].into(), state: 9, ..Default::default() };
-    let epoch = Some(chunks::Epoch { nodes: vec![node], ..Default::default() });
+    let layout = Some(chunks::Epoch { nodes: vec![node], ..Default::default() });
     let base =
-        Some(proto::Base { group: Some(log::Group::default()), epoch, ..Default::default() });
+        Some(proto::Base { group: Some(log::Group::default()), epoch: layout, ..Default::default() });
     let entries = vec![log::Entry { version: 2, ..Default::default() }];
     for (frame, told) in [
         (proto::Frame { version: 2, ..Default::default() }, "version 2 of the format 'Raft frame'"),

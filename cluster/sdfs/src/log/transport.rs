@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
 
-use super::image::{Known, Replay};
-use super::replica::Peers as LogPeers;
+use super::image::{Image, Replay};
+use super::replica::Peers as WalPeers;
 use crate::config::Config;
 use crate::error::{FsError, Result};
 use crate::peers::{Peers, remote};
@@ -36,7 +36,7 @@ pub(crate) struct Network {
     own: Uuid,
     peers: Arc<Peers>,
     runtime: Handle,
-    lines: Mutex<BTreeMap<Uuid, mpsc::Sender<proto::LogMessage>>>,
+    streams: Mutex<BTreeMap<Uuid, mpsc::Sender<proto::LogMessage>>>,
     /// Where this master's log is.
     disk: (DiskRef, PathBuf),
     /// The masters that are down to what is held back of their disks, as they said last.
@@ -51,7 +51,7 @@ impl Network {
             own: config.node,
             peers,
             runtime,
-            lines: Mutex::default(),
+            streams: Mutex::default(),
             disk,
             full: Mutex::default(),
         }
@@ -95,7 +95,7 @@ impl Network {
 
     /// Says nothing more to anybody.
     pub(crate) fn close(&self) {
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.streams.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Returns a client of a node where that is now.
@@ -106,7 +106,7 @@ impl Network {
     }
 
     /// Begins to tell a node something, until the connection breaks off.
-    fn line_to(self: &Arc<Self>, node: Uuid) -> mpsc::Sender<proto::LogMessage> {
+    fn open_stream(self: &Arc<Self>, node: Uuid) -> mpsc::Sender<proto::LogMessage> {
         let (sender, receiver) = mpsc::channel(QUEUE);
         let network = Arc::clone(self);
         self.runtime.spawn(async move {
@@ -115,7 +115,7 @@ impl Network {
                 let _ = client.follow(ReceiverStream::new(receiver)).await;
             }
             SystemClock.sleep(RETRY_INTERVAL).await;
-            network.lines.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
+            network.streams.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
         });
         sender
     }
@@ -123,32 +123,32 @@ impl Network {
 
 /// The network as the log sees it.
 #[derive(Debug)]
-pub(crate) struct Lines(pub(crate) Arc<Network>);
+pub(crate) struct RaftTransport(pub(crate) Arc<Network>);
 
-impl LogPeers for Lines {
+impl WalPeers for RaftTransport {
     fn send(&self, to: Uuid, message: Message) {
         let (disk, directory) = &self.0.disk;
-        let space =
-            matches!(message.kind, Kind::Appended { .. }).then(|| disk.space(directory).ok());
+        let space = matches!(message.kind, Kind::AppendEntriesResponse { .. })
+            .then(|| disk.space(directory).ok());
         let space = space.flatten().map(|Space { available_bytes, total_bytes }| proto::Space {
             available_bytes,
             total_bytes,
         });
         let message = proto::LogMessage { space, ..wire::message_to_wire(self.0.own, &message) };
-        let mut lines = self.0.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        let line = lines.entry(to).or_insert_with(|| self.0.line_to(to));
+        let mut streams = self.0.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let line = streams.entry(to).or_insert_with(|| self.0.open_stream(to));
         // A node that is slow or gone misses some.
         let _ = line.try_send(message);
     }
 
-    fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Known>> {
+    fn fetch(&self, from: Uuid) -> BoxFuture<'static, Result<Image>> {
         let client = self.0.client(from);
         Box::pin(async move { fetch_snapshot(client?).await })
     }
 }
 
 /// Asks a master for all that it knows.
-pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Result<Known> {
+pub(crate) async fn fetch_snapshot(mut master: MastersClient<Connection>) -> Result<Image> {
     const NAME: &str = "the snapshot of a master";
     let failed = |status| remote(&status);
     let mut frames = master.snapshot(proto::SnapshotRequest {}).await.map_err(failed)?.into_inner();

@@ -23,7 +23,7 @@ const RESERVE_BYTES: usize = 64 << 10;
 
 /// The log file that is written to.
 #[derive(Debug)]
-pub(crate) struct Log {
+pub(crate) struct Wal {
     disk: DiskRef,
     file: Box<dyn DiskFile>,
     path: PathBuf,
@@ -50,7 +50,7 @@ impl AppendError {
     }
 }
 
-impl Log {
+impl Wal {
     /// Makes an empty log whose first frame will have number `sequence`.
     ///
     /// # Errors
@@ -210,13 +210,13 @@ mod tests {
     fn a_full_disk_leaves_room_for_the_log() {
         let simulated = SimulatedDisk::default();
         let disk = simulated.shared();
-        let mut log = Log::create(&disk, Path::new("/"), 1).unwrap();
+        let mut log = Wal::create(&disk, Path::new("/"), 1).unwrap();
         log.append(b"before").unwrap();
         simulated.set_space(Space { available_bytes: 1, total_bytes: 1 << 20 });
         log.append(b"remove").unwrap();
         assert!(!disk.exists(&log.reserve()));
         simulated.set_space(Space { available_bytes: 1 << 19, total_bytes: 1 << 20 });
-        let (log, payloads) = Log::open(&disk, &log.path, 1).unwrap();
+        let (log, payloads) = Wal::open(&disk, &log.path, 1).unwrap();
         assert_eq!(payloads, [&b"before"[..], b"remove"]);
         assert!(disk.exists(&log.reserve()));
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::command::{Condition, Operation, Request};
-use super::deduplication::{Answered, Outcome};
+use super::deduplication::{CompletedRequest, Outcome};
 use super::history::{Change, History};
 use super::record::Record;
 use super::table::State;
@@ -34,7 +34,7 @@ impl Writer<'_> {
             Err(_) => Outcome::Precondition,
         };
         let (index, at_ms) = (self.state.index, self.state.passed_ms);
-        self.state.recent.note(Answered { id: id.uuid, index, at_ms, outcome });
+        self.state.recent.note(CompletedRequest { id: id.uuid, index, at_ms, outcome });
         result
     }
 
@@ -69,11 +69,14 @@ impl Writer<'_> {
                     self.set(path, Record { chunks, tail, ..before.clone() });
                 }
             }
-            Operation::Epoch(epoch) => {
-                if epoch.number != self.state.epoch.number + 1 {
-                    return Err(FsError::Invalid(format!("epoch {} comes too late", epoch.number)));
+            Operation::SetLayout(layout) => {
+                if layout.number != self.state.layout.number + 1 {
+                    return Err(FsError::Invalid(format!(
+                        "epoch {} comes too late",
+                        layout.number
+                    )));
                 }
-                self.state.epoch = Arc::new(epoch);
+                self.state.layout = Arc::new(layout);
             }
         }
         Ok(())

@@ -11,9 +11,9 @@ use uuid::Uuid;
 
 use super::record::Record;
 use crate::chunks::list::ChunkList;
-use crate::chunks::wire::{self, epoch_to_wire};
+use crate::chunks::wire::{self, layout_to_wire};
 use crate::error::{FsError, Result};
-use crate::ring::layout::Epoch;
+use crate::ring::layout::RingLayout;
 
 const FORMAT: Format = Format::new("Raft command", 1);
 
@@ -72,7 +72,7 @@ pub(crate) enum Operation {
     /// their [fingerprint](Record::fingerprint). Nothing of the file changes.
     Spill { path: Arc<str>, length: u32, fingerprint: blake3::Hash, chunks: ChunkList },
     /// Says who has chunks from here on, unless that is not what came next after the epoch before.
-    Epoch(Epoch),
+    SetLayout(RingLayout),
 }
 
 impl Request {
@@ -153,7 +153,7 @@ fn to_proto(request: &Request) -> proto::Operation {
             chunks: chunks.to_proto(),
             indexed: chunks.is_indexed,
         }),
-        Operation::Epoch(epoch) => Kind::Epoch(epoch_to_wire(epoch)),
+        Operation::SetLayout(layout) => Kind::Epoch(layout_to_wire(layout)),
     };
     let RequestId { uuid, issued_after } = request.id;
     proto::Operation {
@@ -193,8 +193,8 @@ fn from_proto(operation: proto::Operation) -> Result<Option<Request>> {
             let chunks = ChunkList::from_proto(&chunks, indexed)?;
             Operation::Spill { path: path.into(), length, fingerprint, chunks }
         }
-        Kind::Epoch(epoch) => match wire::epoch_from_wire(epoch) {
-            Some(epoch) => Operation::Epoch(epoch),
+        Kind::Epoch(layout) => match wire::layout_from_wire(layout) {
+            Some(layout) => Operation::SetLayout(layout),
             None => return Ok(None),
         },
     };
@@ -223,7 +223,7 @@ mod tests {
             Operation::Append { path: "p".into(), data: "abc".into() },
             Operation::Spill { path: "p".into(), length: 3, fingerprint, chunks },
             Operation::Copy { from: "p".into(), to: "q".into(), create: true, remove: false },
-            Operation::Epoch(Epoch { number: 3, replicas: 2, nodes: nodes.collect() }),
+            Operation::SetLayout(RingLayout { number: 3, replicas: 2, nodes: nodes.collect() }),
         ];
         let id = RequestId { issued_after: Some(9), ..RequestId::unique() };
         let requests = operations.into_iter().map(|operation| Request { id, operation }).collect();

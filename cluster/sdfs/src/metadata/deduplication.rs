@@ -19,7 +19,7 @@ const KEPT: usize = 1 << 17;
 
 /// A request that was answered.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Answered {
+pub(crate) struct CompletedRequest {
     pub(crate) id: Uuid,
     pub(crate) index: Index,
     /// The time that had passed in the log.
@@ -29,14 +29,14 @@ pub(crate) struct Answered {
 
 /// The last requests that were answered.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Recent {
-    in_order: VecDeque<Answered>,
+pub(crate) struct RecentRequests {
+    in_order: VecDeque<CompletedRequest>,
     outcomes: HashMap<Uuid, Outcome>,
     /// The index of the last one that is no longer here.
     pub(crate) forgotten: Index,
 }
 
-impl Recent {
+impl RecentRequests {
     /// Returns what a request was answered; `None` where it is new.
     ///
     /// # Errors
@@ -49,7 +49,7 @@ impl Recent {
     }
 
     /// Notes a new request, which is not earlier than any other.
-    pub(crate) fn note(&mut self, answered: Answered) {
+    pub(crate) fn note(&mut self, answered: CompletedRequest) {
         while let Some(oldest) = self.in_order.front()
             && (self.in_order.len() >= KEPT || answered.at_ms - oldest.at_ms > KEPT_MS)
         {
@@ -62,7 +62,7 @@ impl Recent {
     }
 
     /// Returns all, in order.
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = Answered> {
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = CompletedRequest> {
         self.in_order.iter().copied()
     }
 }
@@ -77,16 +77,20 @@ mod tests {
             uuid: Uuid::from_u128(index.into()),
             issued_after: Some(index - 1),
         };
-        let done =
-            |index, at_ms| Answered { id: id(index).uuid, index, at_ms, outcome: Outcome::Done };
-        let known = |recent: &Recent| {
+        let done = |index, at_ms| CompletedRequest {
+            id: id(index).uuid,
+            index,
+            at_ms,
+            outcome: Outcome::Done,
+        };
+        let known = |recent: &RecentRequests| {
             [1, 2, 3, 4].map(|index| match recent.outcome(id(index)) {
                 Ok(Some(_)) => "known",
                 Ok(None) => "new",
                 Err(_) => "expired",
             })
         };
-        let mut recent = Recent::default();
+        let mut recent = RecentRequests::default();
         recent.note(done(1, 0));
         recent.note(done(2, KEPT_MS));
         assert_eq!(known(&recent), ["known", "known", "new", "new"]);

@@ -7,13 +7,13 @@ use tokio::sync::watch;
 
 use super::apply::Writer;
 use super::command::{Command, Condition, RequestId};
-use super::deduplication::Recent;
+use super::deduplication::RecentRequests;
 use super::history::History;
 use super::map::Records;
 use super::record::Record;
 use crate::chunks::references::{Pins, References};
 use crate::error::{FsError, Result};
-use crate::ring::layout::Epoch;
+use crate::ring::layout::RingLayout;
 
 /// How much time may pass between two commands, as far as it matters. More is taken for a leader's clock that was
 /// set.
@@ -29,9 +29,9 @@ pub(crate) struct State {
     pub(crate) now_ms: i64,
     /// The time that has passed from command to command, which no clock that is set makes longer.
     pub(crate) passed_ms: i64,
-    pub(crate) recent: Recent,
+    pub(crate) recent: RecentRequests,
     /// Who has chunks.
-    pub(crate) epoch: Arc<Epoch>,
+    pub(crate) layout: Arc<RingLayout>,
 }
 
 /// The records, with the references that they hold to chunks.
@@ -139,8 +139,8 @@ impl Table {
     }
 
     /// Returns who has chunks.
-    pub(crate) fn epoch(&self) -> Arc<Epoch> {
-        Arc::clone(&self.state().epoch)
+    pub(crate) fn layout(&self) -> Arc<RingLayout> {
+        Arc::clone(&self.state().layout)
     }
 
     /// Returns the newest time of a command.

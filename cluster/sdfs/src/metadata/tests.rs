@@ -68,7 +68,7 @@ fn specification(files: &mut Files, request: Option<&Request>) -> Answer {
             files.remove(path);
             return Answer::Done;
         }
-        Operation::Spill { .. } | Operation::Epoch(_) => unreachable!("no client asks for it"),
+        Operation::Spill { .. } | Operation::SetLayout(_) => unreachable!("no client asks for it"),
     };
     files.insert(Arc::clone(path), (id.uuid, content));
     Answer::Done
@@ -225,7 +225,7 @@ fn history(seed: u64, reads_stale: bool) -> History {
             }
         }
         match step {
-            ..STEPS => run.world.meddle(),
+            ..STEPS => run.world.inject_fault(),
             STEPS => run.world.settle(),
             _ if history.iter().all(is_idle) => break,
             _ => {}

@@ -14,7 +14,7 @@ pub(crate) const GONE_AFTER: Duration = Duration::from_mins(10);
 /// The nodes whose disks have the chunks. An entry of the masters' log, which all ownership follows from;
 /// whoever has seen a newer one refuses what is said of an older one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Epoch {
+pub struct RingLayout {
     /// Each epoch's is greater by one than that of the epoch before. The first is 1, and 0 stands for none.
     pub number: u64,
     /// How many nodes are to have each chunk.
@@ -70,14 +70,14 @@ pub enum Refusal {
     Last,
 }
 
-impl Epoch {
+impl RingLayout {
     /// Makes what comes before the first epoch, which has no nodes.
     pub(crate) fn none(replicas: usize) -> Self {
         Self { number: 0, replicas, nodes: BTreeMap::new() }
     }
 
     /// Returns the epoch that follows from who is there and how long others have been silent, if anything
-    /// changes. Silence counts from when a node got the state that it has; see [`Watch`](super::watch::Watch).
+    /// changes. Silence counts from when a node got the state that it has; see [`Watch`](super::liveness::LivenessTracker).
     ///
     /// Where more than a third of those that have not `left` on purpose are missing at once, the network is to
     /// blame rather than they, and the others could hardly bear their load: none of them is marked as down then.
@@ -165,28 +165,28 @@ mod tests {
         nodes.into_iter().map(|node| (Uuid::from_u128(node), disk.clone())).collect()
     }
 
-    fn epoch(nodes: u128) -> Epoch {
-        Epoch::none(3).next(&present(1..=nodes), &BTreeSet::new(), |_| Duration::ZERO).unwrap()
+    fn layout(nodes: u128) -> RingLayout {
+        RingLayout::none(3).next(&present(1..=nodes), &BTreeSet::new(), |_| Duration::ZERO).unwrap()
     }
 
     /// Writes the state of each node as a letter.
-    fn states(epoch: &Epoch) -> String {
+    fn states(layout: &RingLayout) -> String {
         let letter = |node: &Node| match node.state {
             State::Active => 'A',
             State::Down => 'D',
             State::Leaving => 'L',
         };
-        epoch.nodes.values().map(letter).collect()
+        layout.nodes.values().map(letter).collect()
     }
 
     /// Lets the first nodes be silent for a time, and returns what becomes of the epoch.
-    fn after(epoch: &Epoch, silent: u128, time: Duration) -> Option<String> {
-        let others = present(silent + 1..=epoch.nodes.len() as u128);
+    fn after(layout: &RingLayout, silent: u128, time: Duration) -> Option<String> {
+        let others = present(silent + 1..=layout.nodes.len() as u128);
         let is_silent = |node: Uuid| node.as_u128() <= silent;
         let silence = |node| if is_silent(node) { time } else { Duration::ZERO };
-        let next = epoch.next(&others, &BTreeSet::new(), silence);
+        let next = layout.next(&others, &BTreeSet::new(), silence);
         next.map(|next| {
-            assert_eq!(next.number, epoch.number + 1);
+            assert_eq!(next.number, layout.number + 1);
             states(&next)
         })
     }
@@ -194,26 +194,26 @@ mod tests {
     #[test]
     fn silent_nodes_are_marked_unless_they_are_more_than_a_third() {
         let almost = Duration::from_secs(29);
-        assert_eq!(after(&epoch(6), 2, almost), None);
-        assert_eq!(after(&epoch(6), 2, DOWN_AFTER).as_deref(), Some("DDAAAA"));
-        assert_eq!(after(&epoch(6), 3, DOWN_AFTER), None);
-        assert_eq!(after(&epoch(2), 1, DOWN_AFTER).as_deref(), Some("DA"), "one of two");
-        assert_eq!(after(&epoch(1), 1, DOWN_AFTER), None, "somebody has to own chunks");
+        assert_eq!(after(&layout(6), 2, almost), None);
+        assert_eq!(after(&layout(6), 2, DOWN_AFTER).as_deref(), Some("DDAAAA"));
+        assert_eq!(after(&layout(6), 3, DOWN_AFTER), None);
+        assert_eq!(after(&layout(2), 1, DOWN_AFTER).as_deref(), Some("DA"), "one of two");
+        assert_eq!(after(&layout(1), 1, DOWN_AFTER), None, "somebody has to own chunks");
     }
 
     #[test]
     fn those_that_have_left_on_purpose_do_not_keep_others_from_being_replaced() {
         let silent = |node: Uuid| if node.as_u128() <= 4 { DOWN_AFTER } else { Duration::ZERO };
-        let (epoch, others) = (epoch(6), present(5..=6));
-        assert_eq!(epoch.next(&others, &BTreeSet::new(), silent), None);
+        let (layout, others) = (layout(6), present(5..=6));
+        assert_eq!(layout.next(&others, &BTreeSet::new(), silent), None);
         let left = (1..=3).map(Uuid::from_u128).collect();
-        assert_eq!(states(&epoch.next(&others, &left, silent).unwrap()), "DDDDAA");
+        assert_eq!(states(&layout.next(&others, &left, silent).unwrap()), "DDDDAA");
     }
 
     #[test]
     fn a_node_that_is_back_owns_chunks_again_and_one_that_stays_away_is_forgotten() {
         let silent = |node: Uuid| if node.as_u128() == 1 { DOWN_AFTER } else { Duration::ZERO };
-        let down = epoch(4).next(&present(2..=4), &BTreeSet::new(), silent).unwrap();
+        let down = layout(4).next(&present(2..=4), &BTreeSet::new(), silent).unwrap();
         assert_eq!(states(&down), "DAAA");
         assert_eq!(after(&down, 1, Duration::from_secs(599)), None);
         assert_eq!(after(&down, 1, GONE_AFTER).as_deref(), Some("AAA"));
@@ -223,13 +223,17 @@ mod tests {
 
     #[test]
     fn a_node_that_is_to_go_stays_in_the_epoch_until_it_has_gone() {
-        let leaving = epoch(4).decommission(Uuid::from_u128(1)).unwrap();
+        let leaving = layout(4).decommission(Uuid::from_u128(1)).unwrap();
         assert_eq!(states(&leaving), "LAAA");
         assert_eq!(leaving.decommission(Uuid::from_u128(1)).as_ref(), Ok(&leaving));
         assert_eq!(after(&leaving, 0, Duration::ZERO), None, "it does not come back by itself");
         assert_eq!(after(&leaving, 1, GONE_AFTER).as_deref(), Some("AAA"));
-        assert_eq!(epoch(1).decommission(Uuid::from_u128(1)), Err(Refusal::Last));
+        assert_eq!(layout(1).decommission(Uuid::from_u128(1)), Err(Refusal::Last));
         let unknown = Uuid::from_u128(9);
-        assert_eq!(epoch(1).decommission(unknown), Err(Refusal::Unknown(unknown)));
+        assert_eq!(layout(1).decommission(unknown), Err(Refusal::Unknown(unknown)));
     }
 }
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use RingLayout as Epoch;

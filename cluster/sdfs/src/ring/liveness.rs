@@ -6,7 +6,7 @@ use std::time::Duration;
 use rainstorm_base::time::Instant;
 use uuid::Uuid;
 
-use super::layout::{Disk, Epoch, State};
+use super::layout::{Disk, RingLayout, State};
 
 /// Time between two looks beyond which the leader stood still, which says nothing of others.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -14,34 +14,34 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Since when nodes are silent, as a leader sees it. A new one begins anew, so that a change of leaders
 /// gives nodes more time and never less.
 #[derive(Debug, Default)]
-pub struct Watch {
+pub struct LivenessTracker {
     /// With the state that a node had then: silence before it was marked as down does not count after that.
     silent: BTreeMap<Uuid, (State, Instant)>,
-    looked: Option<Instant>,
+    last_check: Option<Instant>,
 }
 
-impl Watch {
+impl LivenessTracker {
     /// Looks at who is there, about once a second, and returns the epoch that is due, if any. Those that have `left` said so. The silence of
     /// `excused` nodes does not count: those in maintenance.
     pub(crate) fn next(
         &mut self,
         now: Instant,
-        epoch: &Epoch,
+        layout: &RingLayout,
         present: &BTreeMap<Uuid, Disk>,
         left: &BTreeSet<Uuid>,
         excused: impl Fn(Uuid) -> bool,
-    ) -> Option<Epoch> {
-        let pause = now.since(self.looked.replace(now).unwrap_or(now));
+    ) -> Option<RingLayout> {
+        let pause = now.since(self.last_check.replace(now).unwrap_or(now));
         if pause > PAUSE {
             self.silent.values_mut().for_each(|(_, since)| *since = *since + pause);
         }
         let is_silent = |node: &Uuid| !present.contains_key(node) && !excused(*node);
-        let state = |node: &Uuid| epoch.nodes.get(node).map(|it| it.state);
+        let state = |node: &Uuid| layout.nodes.get(node).map(|it| it.state);
         self.silent.retain(|node, (before, _)| is_silent(node) && state(node) == Some(*before));
-        for (node, it) in epoch.nodes.iter().filter(|(node, _)| is_silent(node)) {
+        for (node, it) in layout.nodes.iter().filter(|(node, _)| is_silent(node)) {
             self.silent.entry(*node).or_insert((it.state, now));
         }
-        epoch.next(present, left, |node| {
+        layout.next(present, left, |node| {
             self.silent.get(&node).map_or(Duration::ZERO, |(_, since)| now.since(*since))
         })
     }
@@ -52,8 +52,8 @@ mod tests {
     use super::*;
 
     struct Cluster {
-        watch: Watch,
-        epoch: Epoch,
+        watch: LivenessTracker,
+        layout: RingLayout,
         present: BTreeMap<Uuid, Disk>,
         now: Instant,
     }
@@ -63,8 +63,8 @@ mod tests {
             let disk = Disk { zone: "".into(), weight: 1 };
             let present = (1..=nodes).map(|node| (Uuid::from_u128(node), disk.clone())).collect();
             let now = Instant::from_millis(0);
-            let (watch, epoch) = (Watch::default(), Epoch::none(3));
-            let mut cluster = Self { watch, epoch, present, now };
+            let (watch, layout) = (LivenessTracker::default(), RingLayout::none(3));
+            let mut cluster = Self { watch, layout, present, now };
             cluster.run(1, |_| false);
             cluster
         }
@@ -76,13 +76,13 @@ mod tests {
                 self.now = self.now + Duration::from_secs(1);
                 let next = self.watch.next(
                     self.now,
-                    &self.epoch,
+                    &self.layout,
                     &self.present,
                     &BTreeSet::new(),
                     &excused,
                 );
                 if let Some(next) = next {
-                    self.epoch = next;
+                    self.layout = next;
                     changed.push(second);
                 }
             }
@@ -95,7 +95,7 @@ mod tests {
         let mut cluster = Cluster::new(4);
         cluster.present.pop_first();
         assert_eq!(cluster.run(1000, |_| false), [31, 632]);
-        assert_eq!(cluster.epoch.nodes.len(), 3);
+        assert_eq!(cluster.layout.nodes.len(), 3);
     }
 
     #[test]
@@ -108,3 +108,7 @@ mod tests {
         assert_eq!(cluster.run(100, |_| false), [22]);
     }
 }
+
+// TEMPORARY
+#[allow(missing_docs, clippy::pedantic)]
+pub use LivenessTracker as Watch;

@@ -1,7 +1,7 @@
 //! The ring on which chunks lie: who has which, and how that is found. Nothing here does I/O.
 //!
 //! A ring has 2^64 keys. A chunk's key is the beginning of its hash, and its owners are the nodes whose
-//! points come next. All follows from the [`Epoch`](epoch::Epoch), an entry of the masters' log: whoever has
+//! points come next. All follows from the [`RingLayout`](layout::RingLayout), an entry of the masters' log: whoever has
 //! the same epoch has the same [`Placement`](placement::Placement).
 
 pub(crate) mod chord;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::keys::{Key, KeyRange};
-use super::layout::{Epoch, Node};
+use super::layout::{Node, RingLayout};
 
 /// Points of a node of weight 1. More spread chunks more evenly, and each costs memory and time.
 const POINTS: u16 = 128;
@@ -55,22 +55,22 @@ struct Point {
 
 impl Placement {
     /// Places the nodes of an epoch.
-    pub fn new(epoch: &Epoch) -> Self {
+    pub fn new(layout: &RingLayout) -> Self {
         let placed = |(uuid, node): (&Uuid, &Node)| Placed {
             uuid: *uuid,
             zone: Arc::clone(&node.disk.zone),
             owns: node.owns(),
         };
-        let nodes: Vec<Placed> = epoch.nodes.iter().map(placed).collect();
+        let nodes: Vec<Placed> = layout.nodes.iter().map(placed).collect();
         let mut points = Vec::new();
-        for (place, (uuid, node)) in (0..).zip(&epoch.nodes) {
+        for (place, (uuid, node)) in (0..).zip(&layout.nodes) {
             let keys = points_of(*uuid, points_by(node.disk.weight)).into_iter();
             points.extend(keys.map(|key| Point { key, node: place }));
         }
         points.sort_unstable();
         let owning = || nodes.iter().filter(|node| node.owns);
         let zones = owning().map(|node| &node.zone).collect::<BTreeSet<_>>().len();
-        Self { owners: epoch.replicas.min(owning().count()), zones, nodes, points }
+        Self { owners: layout.replicas.min(owning().count()), zones, nodes, points }
     }
 
     /// Returns who owns a key, in this order: the next active nodes after it, of as many zones as possible. There
@@ -168,21 +168,24 @@ mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
 
-    use super::super::epoch::{Disk, State};
+    use super::super::layout::{Disk, State};
     use super::*;
 
-    fn epoch(replicas: usize, nodes: impl IntoIterator<Item = (u128, State, u8, u8)>) -> Epoch {
+    fn layout(
+        replicas: usize,
+        nodes: impl IntoIterator<Item = (u128, State, u8, u8)>,
+    ) -> RingLayout {
         let node = |(uuid, state, zone, weight): (u128, State, u8, u8)| {
             let disk = Disk { zone: format!("zone-{zone}").into(), weight };
             (Uuid::from_u128(uuid), Node { state, disk })
         };
-        Epoch { number: 1, replicas, nodes: nodes.into_iter().map(node).collect() }
+        RingLayout { number: 1, replicas, nodes: nodes.into_iter().map(node).collect() }
     }
 
     /// The nodes whose points come first after a key, by a sorted map.
-    fn in_order(epoch: &Epoch, key: Key) -> Vec<Uuid> {
+    fn in_order(layout: &RingLayout, key: Key) -> Vec<Uuid> {
         let mut points = BTreeMap::new();
-        for (uuid, node) in &epoch.nodes {
+        for (uuid, node) in &layout.nodes {
             points.extend(
                 points_of(*uuid, points_by(node.disk.weight)).into_iter().map(|key| (key, *uuid)),
             );
@@ -196,14 +199,14 @@ mod tests {
         order
     }
 
-    fn some_epoch() -> impl Strategy<Value = Epoch> {
+    fn some_epoch() -> impl Strategy<Value = RingLayout> {
         let state = prop_oneof![
             4 => Just(State::Active),
             1 => Just(State::Down),
             1 => Just(State::Leaving)
         ];
         let nodes = prop::collection::vec((any::<u128>(), state, 0..4_u8, 0..3_u8), 1..12);
-        (1..5_usize, nodes).prop_map(|(replicas, nodes)| epoch(replicas, nodes))
+        (1..5_usize, nodes).prop_map(|(replicas, nodes)| layout(replicas, nodes))
     }
 
     #[test]
@@ -217,17 +220,17 @@ mod tests {
     proptest! {
         #[test]
         fn owners_are_the_next_active_nodes_of_as_many_zones_as_possible(
-            epoch in some_epoch(),
+            layout in some_epoch(),
             key in any::<Key>(),
         ) {
-            let owners = Placement::new(&epoch).owners(key);
-            let order = in_order(&epoch, key);
-            let owns = |node: &&Uuid| epoch.nodes[*node].state == State::Active;
+            let owners = Placement::new(&layout).owners(key);
+            let order = in_order(&layout, key);
+            let owns = |node: &&Uuid| layout.nodes[*node].state == State::Active;
             let active: Vec<Uuid> = order.iter().filter(owns).copied().collect();
-            prop_assert_eq!(owners.len(), epoch.replicas.min(active.len()));
+            prop_assert_eq!(owners.len(), layout.replicas.min(active.len()));
             prop_assert_eq!(owners.first(), active.first());
             let zones = |nodes: &[Uuid]| -> BTreeSet<Arc<str>> {
-                nodes.iter().map(|node| Arc::clone(&epoch.nodes[node].disk.zone)).collect()
+                nodes.iter().map(|node| Arc::clone(&layout.nodes[node].disk.zone)).collect()
             };
             let all_zones = zones(&active);
             prop_assert_eq!(zones(&owners).len(), all_zones.len().min(owners.len()));
@@ -240,15 +243,15 @@ mod tests {
 
         #[test]
         fn a_node_that_comes_takes_the_place_of_one_owner_at_most(
-            epoch in some_epoch(),
+            layout in some_epoch(),
             node in any::<u128>(),
             key in any::<Key>(),
         ) {
             let owns = |node: &&Node| node.state == State::Active && node.disk.weight > 0;
-            let Some(Node { disk, .. }) = epoch.nodes.values().find(owns) else { return Ok(()) };
-            let (mut more, disk) = (epoch.clone(), disk.clone());
+            let Some(Node { disk, .. }) = layout.nodes.values().find(owns) else { return Ok(()) };
+            let (mut more, disk) = (layout.clone(), disk.clone());
             more.nodes.insert(Uuid::from_u128(node), Node { state: State::Active, disk });
-            let before = Placement::new(&epoch).owners(key);
+            let before = Placement::new(&layout).owners(key);
             let after = Placement::new(&more).owners(key);
             let mut new = after.iter().filter(|owner| !before.contains(owner));
             prop_assert!(new.all(|owner| *owner == Uuid::from_u128(node)), "{before:?} {after:?}");
@@ -258,13 +261,13 @@ mod tests {
 
         #[test]
         fn what_a_node_owns_are_the_ranges_of_its_keys(
-            epoch in some_epoch(),
+            layout in some_epoch(),
             keys in prop::collection::vec(any::<Key>(), 20),
         ) {
-            let placement = Placement::new(&epoch);
+            let placement = Placement::new(&layout);
             let total: f64 = placement.shares().values().sum();
             prop_assert!((total - placement.owners as f64).abs() < 1e-9, "{total}");
-            for node in epoch.nodes.keys() {
+            for node in layout.nodes.keys() {
                 let owned = placement.owned(*node);
                 for key in &keys {
                     let is_owned = owned.iter().any(|range| range.contains(*key));
@@ -279,7 +282,7 @@ mod tests {
         let mut random = StdRng::seed_from_u64(1);
         let mut draw = || {
             let nodes = (0..64).map(|_| (random.random(), State::Active, 0, 1));
-            let shares = Placement::new(&epoch(3, nodes)).shares();
+            let shares = Placement::new(&layout(3, nodes)).shares();
             shares.values().fold(0.0, |most: f64, share| most.max(*share)) / (3.0 / 64.0)
         };
         let mean = (0..20).map(|_| draw()).sum::<f64>() / 20.0;

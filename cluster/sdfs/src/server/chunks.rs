@@ -5,7 +5,7 @@ use rainstorm_proto::chunks::chunks_server;
 use tonic::{Request, Response, Status};
 
 use super::{chunk_id, fs_status};
-use crate::chunks::endpoint::{Holder as _, Proof};
+use crate::chunks::endpoint::{ChunkEndpoint as _, Verification};
 use crate::chunks::id::ChunkId;
 use crate::chunks::node::Chunks;
 use crate::chunks::wire::{host_to_wire, message_from_wire};
@@ -22,8 +22,8 @@ impl chunks_server::Chunks for ChunksServer {
     ) -> Result<Response<proto::PutReply>, Status> {
         let proto::Chunk { hash, content } = request.into_inner();
         let id = chunk_id(&hash)?;
-        let content = self.0.holders().verified(id, content).await.map_err(fs_status)?;
-        self.0.shelf().put(id, content).await.map_err(fs_status)?;
+        let content = self.0.replicas().verified(id, content).await.map_err(fs_status)?;
+        self.0.local().put(id, content).await.map_err(fs_status)?;
         Ok(Response::new(proto::PutReply {}))
     }
 
@@ -42,8 +42,8 @@ impl chunks_server::Chunks for ChunksServer {
     ) -> Result<Response<proto::ConfirmReply>, Status> {
         let proto::ConfirmRequest { hashes, listed } = request.into_inner();
         let ids = hashes.iter().map(chunk_id).collect::<Result<Vec<_>, _>>()?;
-        let proof = if listed { Proof::Listed } else { Proof::Read };
-        let had = self.0.shelf().which(ids, proof).await.map_err(fs_status)?;
+        let verification = if listed { Verification::Listed } else { Verification::Read };
+        let had = self.0.local().filter_stored(ids, verification).await.map_err(fs_status)?;
         let hashes = had.into_iter().map(ChunkId::to_wire).collect();
         Ok(Response::new(proto::ConfirmReply { hashes }))
     }
@@ -54,7 +54,7 @@ impl chunks_server::Chunks for ChunksServer {
     ) -> Result<Response<proto::TellReply>, Status> {
         let (from, message) = message_from_wire(request.into_inner())
             .ok_or_else(|| Status::invalid_argument("a message that is none"))?;
-        self.0.router().map_err(fs_status)?.hear(&from, message);
+        self.0.router().map_err(fs_status)?.handle_message(&from, message);
         Ok(Response::new(proto::TellReply {}))
     }
 
@@ -79,8 +79,8 @@ impl chunks_server::Chunks for ChunksServer {
         &self,
         _: Request<proto::DescribeRequest>,
     ) -> Result<Response<proto::DescribeReply>, Status> {
-        let (chunks, bytes, space) = self.0.stock().await.map_err(fs_status)?;
-        let cache = self.0.holders().cache_figures();
+        let (chunks, bytes, space) = self.0.usage().await.map_err(fs_status)?;
+        let cache = self.0.replicas().cache_stats();
         Ok(Response::new(proto::DescribeReply {
             chunks: chunks as u64,
             bytes,

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::{chunk_id, fs_status};
 use crate::chunks::list::ChunkList;
-use crate::chunks::wire::epoch_to_wire;
+use crate::chunks::wire::layout_to_wire;
 use crate::client::attributes;
 use crate::client::puts::PUTS_PAUSE_MAX;
 use crate::client::store::{SdfsStore, check_path};
@@ -103,7 +103,7 @@ impl Files for FilesServer {
                 self.fs.lend(path.as_ref(), etag, &result.range).await
         {
             let chunks = ChunkList { chunks: chunks.into(), is_indexed: false }.to_proto();
-            let lent = proto::Lent { start, chunks, tail, epoch: self.fs.epoch_now().number };
+            let lent = proto::Lent { start, chunks, tail, epoch: self.fs.current_layout().number };
             let lent = proto::GetReply { part: Some(proto::get_reply::Part::Chunks(lent)) };
             let pinning = stream::once(async move {
                 let _pins = pins;
@@ -125,7 +125,7 @@ impl Files for FilesServer {
         let addresses = self.fs.addresses().into_iter();
         let addresses = addresses.map(|(node, at)| (node.to_string(), at.to_string())).collect();
         Ok(Response::new(proto::RingReply {
-            epoch: Some(epoch_to_wire(&self.fs.epoch_now())),
+            epoch: Some(layout_to_wire(&self.fs.current_layout())),
             addresses,
         }))
     }
@@ -150,10 +150,10 @@ impl Files for FilesServer {
         let known = self.fs.stage(write, id).map_err(fs_status)?;
         if !chunk.content.is_empty() {
             let content =
-                self.fs.chunks().holders().verified(id, chunk.content).await.map_err(fs_status)?;
+                self.fs.chunks().replicas().verified(id, chunk.content).await.map_err(fs_status)?;
             self.fs.put_chunk(id, content).await.map_err(fs_status)?;
         }
-        Ok(Response::new(proto::StageReply { epoch: self.fs.epoch_now().number, known }))
+        Ok(Response::new(proto::StageReply { epoch: self.fs.current_layout().number, known }))
     }
 
     async fn fetch(

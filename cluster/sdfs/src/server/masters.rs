@@ -11,8 +11,8 @@ use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
 use super::{chunk_id, fs_status};
-use crate::chunks::repair::Catalogue;
-use crate::chunks::wire::{answer_to_wire, epoch_to_wire, held_chunk, summary};
+use crate::chunks::repair::Catalog;
+use crate::chunks::wire::{answer_to_wire, held_chunk, layout_to_wire, summary};
 use crate::error::FsError;
 use crate::fs::Sdfs;
 
@@ -41,7 +41,7 @@ impl Masters for MastersServer {
             if let Some((network, space)) = self.0.network().zip(space) {
                 network.note_space(from, space);
             }
-            self.0.replica().hear(from, message).await;
+            self.0.replica().handle_message(from, message).await;
         }
         Ok(Response::new(proto::FollowReply {}))
     }
@@ -53,15 +53,15 @@ impl Masters for MastersServer {
         _: Request<proto::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         self.0.catch_up().await.map_err(fs_status)?;
-        let known = self.0.replica().know().await.map_err(fs_status)?;
-        Ok(Response::new(stream::iter(known.into_frames()).map(Ok).boxed()))
+        let image = self.0.replica().image().await.map_err(fs_status)?;
+        Ok(Response::new(stream::iter(image.into_frames()).map(Ok).boxed()))
     }
 
     async fn epoch(
         &self,
         _: Request<proto::EpochRequest>,
     ) -> Result<Response<chunks::Epoch>, Status> {
-        Ok(Response::new(epoch_to_wire(&Catalogue::epoch(&self.0).await.map_err(fs_status)?)))
+        Ok(Response::new(layout_to_wire(&Catalog::layout(&self.0).await.map_err(fs_status)?)))
     }
 
     async fn compare(
@@ -129,7 +129,7 @@ impl Masters for MastersServer {
             term: progress.term,
             leader: lead.leader.map(wire::bytes).unwrap_or_default(),
             last: progress.last,
-            trouble: self.0.lack_of_majority().unwrap_or_default(),
+            trouble: self.0.describe_lost_quorum().unwrap_or_default(),
             masters: voters.chain(learners).collect(),
         }))
     }
@@ -141,7 +141,7 @@ impl Masters for MastersServer {
         let node = node(&request.into_inner().node)?;
         self.0
             .replica()
-            .add(node, self.0.chunks().holders().reachable())
+            .add(node, self.0.chunks().replicas().reachable())
             .await
             .map_err(fs_status)?;
         Ok(Response::new(proto::AddReply {}))
@@ -152,7 +152,7 @@ impl Masters for MastersServer {
         request: Request<proto::RemoveRequest>,
     ) -> Result<Response<proto::RemoveReply>, Status> {
         let node = node(&request.into_inner().node)?;
-        self.0.check_dispensable(node).map_err(fs_status)?;
+        self.0.check_removable(node).map_err(fs_status)?;
         self.0.replica().remove(node).await.map_err(fs_status)?;
         Ok(Response::new(proto::RemoveReply {}))
     }

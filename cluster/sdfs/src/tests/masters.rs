@@ -155,13 +155,14 @@ impl Cluster {
         let mut watch = Watch::default();
         loop {
             for Running { fs, .. } in self.all() {
-                fs.replica().tend(present.clone()).await;
+                fs.replica().reconcile_voters(present.clone()).await;
                 if fs.lead().borrow().own_term.is_some() {
-                    fs.tend_epoch(&mut watch, &disks, &BTreeSet::new(), &BTreeSet::new()).await;
+                    fs.reconcile_layout(&mut watch, &disks, &BTreeSet::new(), &BTreeSet::new())
+                        .await;
                 }
             }
             let lead = |it: &Running| it.fs.replica().lead().borrow().clone();
-            let nodes = |it: &Running| it.fs.chunks().layout().epoch.nodes.len();
+            let nodes = |it: &Running| it.fs.chunks().topology().layout.nodes.len();
             let is_settled = |it: &Running| {
                 let lead = lead(it);
                 lead.voters.len() == voters && lead.leader.is_some() && nodes(it) == present.len()
@@ -193,7 +194,7 @@ impl Cluster {
     /// Tells whether those nodes have the chunks of a file that own them, and no others.
     fn is_in_order(&self, path: &str) -> bool {
         let is_right = |Running { fs, .. }: &Running, chunk: &ChunkRef| {
-            let owns = fs.chunks().layout().placement.owns(fs.node(), chunk.id.key());
+            let owns = fs.chunks().topology().placement.owns(fs.node(), chunk.id.key());
             fs.chunks().holds(&chunk.id) == owns
         };
         self.all().all(|it| {

@@ -34,7 +34,7 @@ async fn start(disk: &SimulatedDisk) -> (Sdfs, RemoteStore) {
 /// Collects chunks and returns how many are left.
 async fn chunks_left(fs: &Sdfs) -> usize {
     fs.collect_chunks().await.unwrap();
-    fs.chunks().stock().await.unwrap().0
+    fs.chunks().usage().await.unwrap().0
 }
 
 /// Returns bytes that fill four chunks, all different, and begin a fifth.

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use rainstorm_base::time::{ClockRef, Instant};
 use rainstorm_raft as raft;
-use rainstorm_raft::{Ballot, Content, Entry, Group, Index, Message, Raft, Work};
+use rainstorm_raft::{Content, Entry, Group, HardState, Index, Message, Raft, Ready};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
-use super::image::Known;
+use super::image::Image;
 use super::journal::Journal;
 use super::proposals::{Proposals, Proposed, answer, size_of_request};
-use super::replica::{Asked, Config, Lead, Peers, Progress, Reply};
+use super::replica::{Config, Input, Lead, Peers, Progress, Reply};
 use super::stored::{StoredLog, supersedes};
 use super::wal::AppendError;
 use crate::chunks::references::{Pins, References};
@@ -27,16 +27,16 @@ use crate::metadata::command::{Command, Request};
 use crate::metadata::table::Table;
 
 /// The most requests that share a write.
-const REQUESTS_TOGETHER: usize = 256;
+const BATCH_MAX: usize = 256;
 /// Content of records that one entry has, unless a single request has more.
 const COMMAND_BYTES: usize = 1 << 20;
 /// How long a node that does not lead any more waits for what it was asked before.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a leader's word may take before it is asked again.
 const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Reads that wait for a leader's word.
-struct Reading {
+struct PendingRead {
     since: Instant,
     /// Who was asked, and when.
     asked: (Option<Uuid>, Instant),
@@ -46,7 +46,7 @@ struct Reading {
 /// Why the thread goes on.
 #[expect(clippy::large_enum_variant, reason = "it is returned, and never kept")]
 enum Next {
-    Asked(Asked),
+    Input(Input),
     /// It is time to do something.
     Due,
     /// Nobody can ask any more.
@@ -54,7 +54,7 @@ enum Next {
 }
 
 /// What the thread has.
-pub(super) struct Keeper {
+pub(super) struct Driver {
     own: Uuid,
     raft: Raft,
     journal: Journal,
@@ -65,16 +65,16 @@ pub(super) struct Keeper {
     /// For what takes time and is not done here.
     runtime: Handle,
     /// Where others answer.
-    answers: mpsc::WeakSender<Asked>,
+    answers: mpsc::WeakSender<Input>,
     is_fetching: bool,
     /// Whether the last entries did not fit onto the disk.
     is_refusing: bool,
     proposed: Proposals,
     /// Reads of which it is not known yet up to where the table has to be, by their numbers.
-    reads: BTreeMap<u64, Reading>,
+    reads: BTreeMap<u64, PendingRead>,
     read: u64,
     /// Reads of which it is.
-    known: Vec<(Index, Vec<Reply>)>,
+    indexed_reads: Vec<(Index, Vec<Reply>)>,
     /// The last entry that the table says.
     applied: Index,
     lead: watch::Sender<Lead>,
@@ -82,22 +82,22 @@ pub(super) struct Keeper {
     failed: Arc<OnceLock<FsError>>,
 }
 
-impl Keeper {
+impl Driver {
     /// Goes on with what the disk knows. A node that decides alone knows by this all that it ever did.
     pub(super) fn open(
         config: Config,
         references: Arc<References>,
         runtime: Handle,
-        answers: mpsc::WeakSender<Asked>,
+        answers: mpsc::WeakSender<Input>,
     ) -> Result<Self> {
         let Config { stored, node, clock, peers, lead } = config;
         if stored.is_newly_forced() {
             tracing::warn!("the masters were recovered or restored: this one decides alone");
         }
-        let StoredLog { journal, known: Known { state, saved } } = stored;
+        let StoredLog { journal, image: Image { state, saved } } = stored;
         let (seed, applied) = (rainstorm_base::ids::unique_id().as_u64_pair().0, saved.base.index);
         let timers = Builder::new_current_thread().enable_time().build();
-        let mut keeper = Self {
+        let mut driver = Self {
             own: node,
             raft: Raft::new(raft::Config::default(), node, saved, clock.instant(), seed),
             journal,
@@ -113,15 +113,15 @@ impl Keeper {
             reads: BTreeMap::new(),
             // The leader's answer to an earlier process must not match a read of this one.
             read: seed >> 1,
-            known: Vec::new(),
+            indexed_reads: Vec::new(),
             applied,
             lead,
             failed: Arc::default(),
         };
-        keeper.work();
-        match keeper.failed.get() {
+        driver.process_ready();
+        match driver.failed.get() {
             Some(error) => Err(error.clone()),
-            None => Ok(keeper),
+            None => Ok(driver),
         }
     }
 
@@ -134,89 +134,89 @@ impl Keeper {
         Arc::clone(&self.failed)
     }
 
-    pub(super) fn run(mut self, mut queue: mpsc::Receiver<Asked>) {
+    pub(super) fn run(mut self, mut queue: mpsc::Receiver<Input>) {
         loop {
             let first = match self.next(&mut queue) {
-                Next::Asked(asked) => Some(asked),
+                Next::Input(input) => Some(input),
                 Next::Due => None,
                 Next::Closed => return,
             };
             let (mut changes, mut reads) = (Vec::new(), Vec::new());
-            let more = std::iter::from_fn(|| queue.try_recv().ok()).take(REQUESTS_TOGETHER);
+            let more = std::iter::from_fn(|| queue.try_recv().ok()).take(BATCH_MAX);
             let all: Vec<_> = first.into_iter().chain(more).collect();
-            for asked in all {
-                match asked {
-                    Asked::Change { request, pins, reply } => changes.push((request, pins, reply)),
-                    Asked::Read { reply } => reads.push(reply),
+            for input in all {
+                match input {
+                    Input::Change { request, pins, reply } => changes.push((request, pins, reply)),
+                    Input::Read { reply } => reads.push(reply),
                     // Before the queue closes, by which others know that the directory is quiet.
-                    Asked::Stop => return drop(self),
+                    Input::Stop => return drop(self),
                     other => self.take(other),
                 }
             }
             self.raft.handle_timeout(self.clock.instant());
             self.propose(changes);
             self.read(reads);
-            self.lose_patience();
-            self.work();
-            self.shorten();
+            self.expire_requests();
+            self.process_ready();
+            self.compact();
         }
     }
 
     /// Waits until something is asked or due.
-    fn next(&self, queue: &mut mpsc::Receiver<Asked>) -> Next {
-        let asked = |asked: Option<Asked>| asked.map_or(Next::Closed, Next::Asked);
+    fn next(&self, queue: &mut mpsc::Receiver<Input>) -> Next {
+        let input = |input: Option<Input>| input.map_or(Next::Closed, Next::Input);
         let due = self.raft.next_timeout();
         if due == Instant::MAX || self.failed.get().is_some() {
-            return asked(queue.blocking_recv());
+            return input(queue.blocking_recv());
         }
         self.timers.block_on(async {
             tokio::select! {
-                found = queue.recv() => asked(found),
+                found = queue.recv() => input(found),
                 () = self.clock.sleep_until(due) => Next::Due,
             }
         })
     }
 
     /// Takes what other nodes say, and what people ask of the log itself.
-    fn take(&mut self, asked: Asked) {
-        match asked {
-            Asked::Change { .. } | Asked::Read { .. } | Asked::Stop => {}
-            Asked::Message(from, message) => self.hear(from, message),
-            Asked::Fetched(known) => {
+    fn take(&mut self, input: Input) {
+        match input {
+            Input::Change { .. } | Input::Read { .. } | Input::Stop => {}
+            Input::Message(from, message) => self.handle_message(from, message),
+            Input::Fetched(image) => {
                 self.is_fetching = false;
-                match known {
-                    Ok(known) => self.restore(*known),
+                match image {
+                    Ok(image) => self.restore(*image),
                     Err(error) => tracing::warn!(error = %error, "no snapshot of the records yet"),
                 }
             }
-            Asked::Know(reply) => {
-                if let Some(known) = self.know() {
+            Input::Image(reply) => {
+                if let Some(image) = self.image() {
                     // Who asked may have gone.
-                    let _ = reply.send(known);
+                    let _ = reply.send(image);
                 }
             }
-            Asked::Progress(reply) => {
-                let (last, reached) = (self.raft.last().index, self.raft.reached());
-                let term = self.raft.ballot().term;
+            Input::Progress(reply) => {
+                let (last, reached) = (self.raft.last().index, self.raft.match_indexes());
+                let term = self.raft.hard_state().term;
                 // Who asked may have gone.
                 let _ = reply.send(Progress { term, last, reached });
             }
-            Asked::Tend(present) => self.tend(&present),
-            Asked::Add { node, present, reply } => answer(vec![reply], &self.add(node, present)),
-            Asked::Remove { node, reply } => answer(vec![reply], &self.remove(node)),
-            Asked::HandOver => self.raft.hand_over(),
-            Asked::Fail(error) if self.failed.get().is_none() => self.give_up(&error),
-            Asked::Fail(_) => {}
+            Input::ReconcileVoters(present) => self.reconcile_voters(&present),
+            Input::Add { node, present, reply } => answer(vec![reply], &self.add(node, present)),
+            Input::Remove { node, reply } => answer(vec![reply], &self.remove(node)),
+            Input::HandOver => self.raft.transfer_leadership(),
+            Input::Fail(error) if self.failed.get().is_none() => self.fail(&error),
+            Input::Fail(_) => {}
         }
     }
 
-    fn hear(&mut self, from: Uuid, message: Message) {
+    fn handle_message(&mut self, from: Uuid, message: Message) {
         if self.failed.get().is_some() {
             return;
         }
-        if supersedes(message.term, self.raft.ballot().term) {
+        if supersedes(message.term, self.raft.hard_state().term) {
             let error = self.journal.mark_superseded();
-            return self.give_up(&error);
+            return self.fail(&error);
         }
         self.raft.handle_message(self.clock.instant(), from, message);
     }
@@ -262,63 +262,77 @@ impl Keeper {
     fn ask_leader(&mut self, since: Instant, replies: Vec<Reply>) {
         let asked = (self.raft.leader(), self.clock.instant());
         self.read += 1;
-        self.reads.insert(self.read, Reading { since, asked, replies });
+        self.reads.insert(self.read, PendingRead { since, asked, replies });
         self.raft.read(self.read);
     }
 
     /// Does all that there is to do.
-    fn work(&mut self) {
+    fn process_ready(&mut self) {
         while self.failed.get().is_none() {
-            let work = self.raft.take_work();
-            if work.is_empty() {
+            let ready = self.raft.take_ready();
+            if ready.is_empty() {
                 break;
             }
-            if work.contradicted {
+            if ready.contradicted {
                 let reason = "its log contradicts what the others have decided: one of them has lost its \
                               disk and votes all the same";
-                self.give_up(&FsError::Failed { reason: reason.to_owned() });
+                self.fail(&FsError::Failed { reason: reason.to_owned() });
                 break;
             }
-            let Work { messages, ballot, entries, promises, mut decided, reads, fetch, .. } = work;
+            let Ready {
+                messages,
+                hard_state,
+                entries,
+                persisted_messages,
+                mut committed,
+                reads,
+                fetch,
+                ..
+            } = ready;
             self.send(messages);
-            if self.raft.leads() {
+            if self.raft.is_leader() {
                 // They are saved already, and their clients need not wait for the disk once more.
-                decided.drain(..).for_each(|entry| self.apply(entry));
+                committed.drain(..).for_each(|entry| self.apply(entry));
             }
-            match self.save(ballot, &entries) {
-                Ok(true) => self.send(promises),
+            match self.save(hard_state, &entries) {
+                Ok(true) => self.send(persisted_messages),
                 Ok(false) => {}
                 Err(error) => {
-                    self.give_up(&error.into_error());
+                    self.fail(&error.into_error());
                     break;
                 }
             }
-            for entry in decided {
+            for entry in committed {
                 self.apply(entry);
             }
             for (read, index) in reads {
-                self.known.extend(self.reads.remove(&read).map(|read| (index, read.replies)));
+                self.indexed_reads
+                    .extend(self.reads.remove(&read).map(|read| (index, read.replies)));
             }
             self.answer_reads();
             if let Some(leader) = fetch {
                 self.fetch(leader);
             }
         }
-        self.tell_lead();
+        self.publish_lead();
     }
 
     /// Saves what there is to save, and tells whether it has. Entries for which the disk has no room come again.
-    fn save(&mut self, ballot: Option<Ballot>, entries: &[Entry]) -> Result<bool, AppendError> {
-        if ballot.is_none() && entries.is_empty() {
+    fn save(
+        &mut self,
+        hard_state: Option<HardState>,
+        entries: &[Entry],
+    ) -> Result<bool, AppendError> {
+        if hard_state.is_none() && entries.is_empty() {
             return Ok(true);
         }
-        let error = match self.journal.save(ballot, entries) {
+        let error = match self.journal.save(hard_state, entries) {
             Ok(()) => {
-                self.raft.saved(self.clock.instant());
+                self.raft.on_persisted(self.clock.instant());
                 self.is_refusing = false;
                 return Ok(true);
             }
-            Err(AppendError::Refused(error)) if ballot.is_none() => error,
+            Err(AppendError::Refused(error)) if hard_state.is_none() => error,
             Err(error) => return Err(error),
         };
         if self.raft.is_alone() {
@@ -327,7 +341,7 @@ impl Keeper {
         } else if !std::mem::replace(&mut self.is_refusing, true) {
             tracing::warn!(%error, "this master falls behind the others until it can write its log");
         }
-        self.raft.withdraw(self.clock.instant());
+        self.raft.discard_unpersisted(self.clock.instant());
         Ok(false)
     }
 
@@ -350,7 +364,7 @@ impl Keeper {
                 Some(Proposed { command, replies, .. }) => (command, replies),
                 None => match Command::decode(bytes) {
                     Ok(command) => (command, Vec::new()),
-                    Err(error) => return self.give_up(&error),
+                    Err(error) => return self.fail(&error),
                 },
             };
             let outcomes = self.table.apply(at.index, command);
@@ -364,25 +378,25 @@ impl Keeper {
 
     fn answer_reads(&mut self) {
         let applied = self.applied;
-        for (_, replies) in self.known.extract_if(.., |(index, _)| *index <= applied) {
+        for (_, replies) in self.indexed_reads.extract_if(.., |(index, _)| *index <= applied) {
             answer(replies, &Ok(()));
         }
     }
 
     /// Answers what has waited for too long for a leader.
-    fn lose_patience(&mut self) {
+    fn expire_requests(&mut self) {
         let now = self.clock.instant();
-        let is_old = |since: Instant| now.since(since) >= PATIENCE;
-        if !self.raft.leads() {
-            self.proposed.give_up(is_old);
+        let is_old = |since: Instant| now.since(since) >= REQUEST_TIMEOUT;
+        if !self.raft.is_leader() {
+            self.proposed.expire(is_old);
         }
         let leader = self.raft.leader();
-        let is_lost = |read: &mut Reading| {
+        let is_lost = |read: &mut PendingRead| {
             let (of, at) = read.asked;
             (of != leader && leader.is_some()) || now.since(at) >= READ_TIMEOUT
         };
         let lost: Vec<_> = self.reads.extract_if(.., |_, read| is_lost(read)).collect();
-        for (_, Reading { since, replies, .. }) in lost {
+        for (_, PendingRead { since, replies, .. }) in lost {
             if is_old(since) {
                 answer(replies, &Err(FsError::NotLeading));
             } else {
@@ -392,8 +406,8 @@ impl Keeper {
     }
 
     /// Tells who leads where that has changed.
-    fn tell_lead(&self) {
-        let (leads, term) = (self.raft.leads(), self.raft.ballot().term);
+    fn publish_lead(&self) {
+        let (leads, term) = (self.raft.is_leader(), self.raft.hard_state().term);
         let Group { voters, learners } = self.raft.group();
         self.lead.send_if_modified(|lead| {
             let own_term = (leads && self.failed.get().is_none()).then_some(term);
@@ -409,13 +423,13 @@ impl Keeper {
     }
 
     /// Writes no more and says nothing more to others, as what the disk has is not known.
-    fn give_up(&mut self, error: &FsError) {
+    fn fail(&mut self, error: &FsError) {
         tracing::error!(error = %error, "file store takes no more writes");
         let error = FsError::Failed { reason: error.with_cause() };
         self.proposed.refuse_from(0, &error);
-        let asked = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
-        let known = self.known.drain(..).flat_map(|(_, replies)| replies);
-        answer(asked.chain(known).collect(), &Err(error.clone()));
+        let input = std::mem::take(&mut self.reads).into_values().flat_map(|read| read.replies);
+        let image = self.indexed_reads.drain(..).flat_map(|(_, replies)| replies);
+        answer(input.chain(image).collect(), &Err(error.clone()));
         self.failed.get_or_init(|| error);
     }
 }

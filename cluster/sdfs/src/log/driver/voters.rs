@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use rainstorm_raft::{ChangeError, Group, Index};
 use uuid::Uuid;
 
-use super::Keeper;
+use super::Driver;
 use crate::error::{FsError, FsErrorKind, Result};
 
 /// How many entries a node may lack that is to vote.
 const LAG_MAX: Index = 1000;
 
-impl Keeper {
+impl Driver {
     /// Lets those decide that are there and have the log.
-    pub(super) fn tend(&mut self, present: &BTreeSet<Uuid>) {
+    pub(super) fn reconcile_voters(&mut self, present: &BTreeSet<Uuid>) {
         if let Some(group) =
             self.raft.group().next(self.own, present, |node| self.has_caught_up(node))
         {
@@ -25,7 +25,7 @@ impl Keeper {
     /// Has a learner vote.
     pub(super) fn add(&mut self, node: Uuid, mut present: BTreeSet<Uuid>) -> Result<()> {
         let group = self.raft.group();
-        if !self.raft.leads() {
+        if !self.raft.is_leader() {
             return Err(FsError::NotLeading);
         } else if group.voters.contains(&node) {
             return Ok(());
@@ -50,15 +50,15 @@ impl Keeper {
     /// Tells whether a node has taken entries of this leader, and lacks few.
     fn has_caught_up(&self, node: Uuid) -> bool {
         let least = self.raft.last().index.saturating_sub(LAG_MAX);
-        self.raft.reached().iter().any(|(it, index)| *it == node && *index > least)
+        self.raft.match_indexes().iter().any(|(it, index)| *it == node && *index > least)
     }
 
     fn change_group(&mut self, group: Group) -> Result<()> {
         let (voters, learners) = (group.voters.len(), group.learners.len());
         self.raft.change_group(self.clock.instant(), group).map_err(|error| match error {
-            ChangeError::NotLeading => FsError::NotLeading,
+            ChangeError::NotLeader => FsError::NotLeading,
             ChangeError::Busy => later(&error.to_string()),
-            ChangeError::TooMuch => FsError::Invalid(error.to_string()),
+            ChangeError::TooManyVoters => FsError::Invalid(error.to_string()),
         })?;
         tracing::info!(voters, learners, "other masters decide from now on");
         Ok(())

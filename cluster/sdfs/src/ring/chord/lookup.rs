@@ -9,9 +9,9 @@ use crate::ring::keys::Key;
 use crate::ring::placement::points_of;
 
 /// Hosts of one answer that are looked at.
-const TOLD_MAX: usize = 32;
+const HOSTS_PER_REPLY_MAX: usize = 32;
 /// After so many hosts that did not know it, the owner is not found.
-const ASKED_MAX: u32 = 64;
+const HOPS_MAX: u32 = 64;
 
 /// A search for the host that a key belongs to. Whoever has it takes the [`next`](Self::next) host, asks
 /// that in whatever way, and tells what came of it.
@@ -76,7 +76,7 @@ impl Lookup {
     /// Returns who is to be asked, and nobody once the owner is known or there is none left to ask.
     pub(crate) fn next(&self) -> Option<&Host> {
         let owner = self.first()?;
-        if self.answered.contains(&owner.uuid) || self.asked >= ASKED_MAX {
+        if self.answered.contains(&owner.uuid) || self.asked >= HOPS_MAX {
             return None;
         }
         let last = self.near.values().min_by_key(|near| near.before).map(|near| &near.host)?;
@@ -125,7 +125,7 @@ impl Lookup {
     }
 
     fn add(&mut self, hosts: Vec<Host>) {
-        for host in hosts.into_iter().take(TOLD_MAX) {
+        for host in hosts.into_iter().take(HOSTS_PER_REPLY_MAX) {
             if self.left_out.contains(&host.uuid) || self.near.contains_key(&host.uuid) {
                 continue;
             }

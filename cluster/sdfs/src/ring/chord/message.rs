@@ -35,9 +35,9 @@ pub(crate) enum Message {
         hosts: Vec<Host>,
     },
     /// The sender is on the ring. Asks who its neighbours are.
-    Greet,
+    Stabilize,
     /// Answers.
-    Greeted {
+    Neighbours {
         /// Who is next to the sender's and the receiver's points where they are neighbours themselves.
         neighbours: Vec<Host>,
     },

@@ -16,7 +16,7 @@
 //! - Members that SWIM knows are links, too, so that usually the owner itself is asked at once. Nothing depends
 //!   on that.
 //!
-//! What a ring says is where to ask, and never who owns a chunk: the [epoch](super::epoch::Epoch) says that.
+//! What a ring says is where to ask, and never who owns a chunk: the [epoch](super::layout::RingLayout) says that.
 
 mod lookup;
 mod message;
@@ -36,9 +36,9 @@ use uuid::Uuid;
 
 pub(crate) use self::lookup::Lookup;
 pub(crate) use self::message::{Host, Message};
-use self::routing_table::Links;
+use self::routing_table::RoutingTable;
 use self::search::Searches;
-use self::stabilize::Greetings;
+use self::stabilize::Stabilization;
 use super::keys::Key;
 use super::placement::points_of;
 
@@ -48,27 +48,27 @@ pub(crate) struct Config {
     /// How many different hosts behind each point are known: one more than a chunk has owners. Default 4.
     pub(crate) successors: usize,
     /// Time between two greetings, at most. Default 500 ms.
-    pub(crate) turn_interval: Duration,
+    pub(crate) stabilize_interval: Duration,
     /// Within this time each neighbour and finger is greeted that SWIM does not watch. Default 20 s; less finds out
     /// sooner that one is gone, and sends more.
     pub(crate) round: Duration,
     /// How long an answer may take. Default 500 ms.
-    pub(crate) patience: Duration,
+    pub(crate) rpc_timeout: Duration,
     /// Time between two searches for better links. Default 1 s.
     pub(crate) search_interval: Duration,
     /// Time between two tries to reach a host that was lost. Default 2 s.
-    pub(crate) recall_interval: Duration,
+    pub(crate) reconnect_interval: Duration,
 }
 
 impl Default for Config {
     fn default() -> Self {
         Self {
             successors: 4,
-            turn_interval: Duration::from_millis(500),
+            stabilize_interval: Duration::from_millis(500),
             round: Duration::from_secs(20),
-            patience: Duration::from_millis(500),
+            rpc_timeout: Duration::from_millis(500),
             search_interval: Duration::from_secs(1),
-            recall_interval: Duration::from_secs(2),
+            reconnect_interval: Duration::from_secs(2),
         }
     }
 }
@@ -91,11 +91,11 @@ pub(crate) struct Chord {
     /// Its own points.
     points: Vec<Key>,
     /// Who is known to be there; the host itself as soon as it is on the ring.
-    links: Links,
+    routing_table: RoutingTable,
     /// Whom SWIM calls alive.
     members: BTreeSet<Uuid>,
     contacts: Vec<Host>,
-    greetings: Greetings,
+    stabilization: Stabilization,
     searches: Searches,
 }
 
@@ -111,11 +111,11 @@ impl Chord {
     ) -> Self {
         contacts.retain(|contact| contact.uuid != own.uuid);
         let points = points_of(own.uuid, own.points);
-        let mut links = Links::default();
-        links.add(now, contacts.iter().cloned());
+        let mut routing_table = RoutingTable::default();
+        routing_table.add(now, contacts.iter().cloned());
         let mut unplaced = points.clone();
         if contacts.is_empty() {
-            links.add(now, [own.clone()]);
+            routing_table.add(now, [own.clone()]);
             unplaced.clear();
         }
         Self {
@@ -123,24 +123,24 @@ impl Chord {
             random: StdRng::seed_from_u64(seed),
             own,
             points,
-            links,
+            routing_table,
             members: BTreeSet::new(),
             contacts,
-            greetings: Greetings::new(now),
+            stabilization: Stabilization::new(now),
             searches: Searches::new(now, unplaced),
         }
     }
 
     /// Returns when [`handle_timeout`](Self::handle_timeout) is due.
     pub(crate) fn next_timeout(&self) -> Instant {
-        let greeting = if self.is_on_ring() { self.next_greeting() } else { None };
-        greeting.into_iter().chain(self.next_search()).min().unwrap_or(Instant::MAX)
+        let stabilize = if self.is_on_ring() { self.next_stabilize() } else { None };
+        stabilize.into_iter().chain(self.next_search()).min().unwrap_or(Instant::MAX)
     }
 
     /// Does what is due.
     pub(crate) fn handle_timeout(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.is_on_ring() {
-            self.greet_due(now, effects);
+            self.stabilize_due(now, effects);
         }
         self.search_due(now, effects);
     }
@@ -162,18 +162,18 @@ impl Chord {
                 effects.push(Effect::Send(from.clone(), Message::Near { search, hosts }));
             }
             Message::Near { search, hosts } => self.found_near(now, from, search, hosts, effects),
-            Message::Greet => {
-                self.take_in(now, from);
+            Message::Stabilize => {
+                self.add_live_host(now, from);
                 let neighbours = self.neighbours(from);
-                effects.push(Effect::Send(from.clone(), Message::Greeted { neighbours }));
+                effects.push(Effect::Send(from.clone(), Message::Neighbours { neighbours }));
             }
-            Message::Greeted { neighbours } => {
-                self.take_in(now, from);
-                self.hear_of(now, neighbours, effects);
+            Message::Neighbours { neighbours } => {
+                self.add_live_host(now, from);
+                self.consider_hosts(now, neighbours, effects);
             }
             Message::Leave { neighbours } => {
                 self.drop_link(now, from.clone());
-                self.hear_of(now, neighbours, effects);
+                self.consider_hosts(now, neighbours, effects);
             }
         }
     }
@@ -184,14 +184,14 @@ impl Chord {
         let known: BTreeSet<Uuid> = known.collect();
         for gone in std::mem::replace(&mut self.members, known) {
             if !self.members.contains(&gone)
-                && let Some(host) = self.links.get(gone).cloned()
+                && let Some(host) = self.routing_table.get(gone).cloned()
             {
                 self.drop_link(now, host);
             }
         }
-        self.members.iter().for_each(|member| self.greetings.forget(*member));
-        self.links.add(now, members.into_iter().filter(|host| host.uuid != self.own.uuid));
-        self.greetings.next_turn = now;
+        self.members.iter().for_each(|member| self.stabilization.forget(*member));
+        self.routing_table.add(now, members.into_iter().filter(|host| host.uuid != self.own.uuid));
+        self.stabilization.next_turn = now;
     }
 
     /// Begins to look for the owner of a key. Whoever has the lookup asks the hosts itself, by whatever
@@ -203,7 +203,7 @@ impl Chord {
 
     /// Returns the hosts next to a key, of those that this host knows.
     pub(crate) fn near(&self, key: Key) -> Vec<Host> {
-        self.links.near(key, self.config.successors)
+        self.routing_table.near(key, self.config.successors)
     }
 
     /// Leaves the ring. Whoever does not hear of it finds out.
@@ -220,24 +220,24 @@ impl Chord {
 
     /// Tells whether others may find this host.
     pub(crate) fn is_on_ring(&self) -> bool {
-        self.links.get(self.own.uuid).is_some()
+        self.routing_table.get(self.own.uuid).is_some()
     }
 
-    fn get_on_ring(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn enter_ring(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let known: Vec<Host> = self.others().cloned().collect();
-        self.links.add(now, [self.own.clone()]);
+        self.routing_table.add(now, [self.own.clone()]);
         for host in known {
-            self.greet_soon(host);
+            self.enqueue_stabilize(host);
         }
-        self.greet_due(now, effects);
+        self.stabilize_due(now, effects);
     }
 
     /// Returns the hosts that are known, without this one.
     fn others(&self) -> impl Iterator<Item = &Host> {
-        self.links.iter().filter(|host| host.uuid != self.own.uuid)
+        self.routing_table.iter().filter(|host| host.uuid != self.own.uuid)
     }
 
     fn neighbours(&self, of: &Host) -> Vec<Host> {
-        self.links.neighbours(of, self.own.uuid, self.config.successors)
+        self.routing_table.neighbours(of, self.own.uuid, self.config.successors)
     }
 }

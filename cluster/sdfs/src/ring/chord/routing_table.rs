@@ -15,7 +15,7 @@ const PRECEDING: usize = 2;
 /// Hosts of a ring, with all their points in order. The successors, predecessors and fingers of every point are
 /// read off them, so that no list of one point can contradict that of another one.
 #[derive(Debug, Default)]
-pub(super) struct Links {
+pub(super) struct RoutingTable {
     hosts: BTreeMap<Uuid, Link>,
     points: Vec<(Key, Uuid)>,
 }
@@ -26,7 +26,7 @@ struct Link {
     heard: Instant,
 }
 
-impl Links {
+impl RoutingTable {
     /// Takes hosts in that are there now.
     pub(super) fn add(&mut self, now: Instant, hosts: impl IntoIterator<Item = Host>) {
         let mut is_changed = false;

@@ -72,18 +72,18 @@ impl Chord {
             let Some(search) = self.searches.running.get_mut(&number) else { continue };
             let silent = search.asked;
             search.lookup.failed(silent);
-            if let Some(host) = self.links.get(silent).cloned() {
-                self.greet_soon(host);
+            if let Some(host) = self.routing_table.get(silent).cloned() {
+                self.enqueue_stabilize(host);
             }
-            self.go_on(now, number, effects);
+            self.advance(now, number, effects);
         }
         if self.searches.next <= now {
             self.searches.next = now + self.config.search_interval;
             if self.is_on_ring() {
-                self.search_finger(now, effects);
+                self.fix_finger(now, effects);
             } else {
                 // One of them may have been down, or have left.
-                self.links.add(now, self.contacts.iter().cloned());
+                self.routing_table.add(now, self.contacts.iter().cloned());
                 self.join(now, effects);
             }
         }
@@ -101,7 +101,7 @@ impl Chord {
         let search = self.searches.running.get_mut(&number);
         if let Some(search) = search.filter(|search| search.asked == from.uuid) {
             search.lookup.answered(from.uuid, hosts);
-            self.go_on(now, number, effects);
+            self.advance(now, number, effects);
         }
     }
 
@@ -115,13 +115,13 @@ impl Chord {
         }
         let joins = |search: &Search| search.purpose == Purpose::Join;
         if self.searches.unplaced.is_empty() && !self.searches.running.values().any(joins) {
-            self.get_on_ring(now, effects);
+            self.enter_ring(now, effects);
         }
     }
 
     /// Looks for a host at a distance of some power of two from one of this host's points. At the shortest ones
     /// there is the next neighbour: so it is found even if this host has lost all that it knew there.
-    fn search_finger(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn fix_finger(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let Some(point) = self.points.choose(&mut self.random).copied() else { return };
         let key = point.wrapping_add(1 << self.random.random_range(0..Key::BITS));
         let lookup = self.lookup(key).without(self.own.uuid);
@@ -138,15 +138,15 @@ impl Chord {
         self.searches.number += 1;
         let (number, asked) = (self.searches.number, self.own.uuid);
         self.searches.running.insert(number, Search { lookup, purpose, asked, deadline: now });
-        self.go_on(now, number, effects);
+        self.advance(now, number, effects);
         number
     }
 
     /// Asks the next host, or ends a search.
-    fn go_on(&mut self, now: Instant, number: u64, effects: &mut Vec<Effect>) {
+    fn advance(&mut self, now: Instant, number: u64, effects: &mut Vec<Effect>) {
         let Some(search) = self.searches.running.get_mut(&number) else { return };
         if let Some(host) = search.lookup.next().cloned() {
-            (search.asked, search.deadline) = (host.uuid, now + self.config.patience);
+            (search.asked, search.deadline) = (host.uuid, now + self.config.rpc_timeout);
             let key = search.lookup.key();
             effects.push(Effect::Send(host, Message::Find { search: number, key }));
             return;
@@ -156,13 +156,13 @@ impl Chord {
         };
         match purpose {
             Purpose::Answer => effects.push(Effect::Found(number, lookup)),
-            Purpose::Link => self.hear_of(now, lookup.owner().cloned(), effects),
+            Purpose::Link => self.consider_hosts(now, lookup.owner().cloned(), effects),
             // It begins again with the next search that is due.
             Purpose::Join if lookup.owner().is_none() => self.searches.unplaced.push(lookup.key()),
             Purpose::Join => {
-                self.links.add(now, lookup.owner().cloned());
+                self.routing_table.add(now, lookup.owner().cloned());
                 for host in lookup.following().into_iter().take(self.config.successors) {
-                    self.greet_soon(host.clone());
+                    self.enqueue_stabilize(host.clone());
                 }
                 self.join(now, effects);
             }

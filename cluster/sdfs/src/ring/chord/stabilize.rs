@@ -11,19 +11,19 @@ use super::message::{Host, Message};
 use super::{Chord, Effect};
 
 /// Hosts that are greeted at once because somebody has spoken of them.
-const GREETED_MAX: usize = 16;
+const IN_FLIGHT_MAX: usize = 16;
 /// Hosts that wait for that; the next ones are heard of again.
 const WAITING_MAX: usize = 4096;
 /// How often a host is greeted before it counts as gone.
 const TRIES: u32 = 3;
 /// Who was lost so lately is not greeted again because others still speak of it.
-const LATELY: Duration = Duration::from_secs(5);
+const QUARANTINE: Duration = Duration::from_secs(5);
 /// How long a lost host is tried again now and then.
-const RECALLED_FOR: Duration = Duration::from_hours(1);
+const RECONNECT_WINDOW: Duration = Duration::from_hours(1);
 
 /// Who is greeted, and when.
 #[derive(Debug)]
-pub(super) struct Greetings {
+pub(super) struct Stabilization {
     /// Who is greeted as soon as fewer answers are awaited.
     waiting: BTreeMap<Uuid, Host>,
     /// Whose answers are awaited.
@@ -35,7 +35,7 @@ pub(super) struct Greetings {
     /// Who was on the ring and did not answer.
     lost: BTreeMap<Uuid, Lost>,
     pub(super) next_turn: Instant,
-    next_recall: Instant,
+    next_reconnect: Instant,
 }
 
 #[derive(Debug)]
@@ -52,7 +52,7 @@ struct Lost {
     tried: Instant,
 }
 
-impl Greetings {
+impl Stabilization {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             waiting: BTreeMap::new(),
@@ -61,7 +61,7 @@ impl Greetings {
             pause: Duration::ZERO,
             lost: BTreeMap::new(),
             next_turn: now,
-            next_recall: now,
+            next_reconnect: now,
         }
     }
 
@@ -75,67 +75,67 @@ impl Greetings {
 
 impl Chord {
     /// Returns when somebody is to be greeted.
-    pub(super) fn next_greeting(&self) -> Option<Instant> {
-        let Greetings { sent, next_turn, next_recall, .. } = &self.greetings;
+    pub(super) fn next_stabilize(&self) -> Option<Instant> {
+        let Stabilization { sent, next_turn, next_reconnect, .. } = &self.stabilization;
         let turn = self.others().next().is_some().then_some(*next_turn);
-        let recall = self.to_recall().next().is_some().then_some(*next_recall);
+        let recall = self.reconnect_targets().next().is_some().then_some(*next_reconnect);
         let answers = sent.values().map(|sent| sent.deadline);
         answers.chain(turn).chain(recall).min()
     }
 
     /// Greets whoever is to be greeted now.
-    pub(super) fn greet_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        let due = self.greetings.sent.extract_if(.., |_, sent| sent.deadline <= now);
+    pub(super) fn stabilize_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        let due = self.stabilization.sent.extract_if(.., |_, sent| sent.deadline <= now);
         for (_, Sent { host, tries, .. }) in due.collect::<Vec<_>>() {
             if tries < TRIES {
-                self.greet(now, host, tries + 1, effects);
+                self.send_stabilize(now, host, tries + 1, effects);
             } else {
                 self.lose(now, host);
             }
         }
-        if self.greetings.next_turn <= now {
+        if self.stabilization.next_turn <= now {
             if let Some(host) = self.next_in_turn() {
-                self.greet(now, host, 1, effects);
+                self.send_stabilize(now, host, 1, effects);
             }
-            self.greetings.next_turn = now + self.greetings.pause;
+            self.stabilization.next_turn = now + self.stabilization.pause;
         }
-        if self.greetings.next_recall <= now {
-            self.greetings.next_recall = now + self.config.recall_interval;
-            self.greetings.lost.retain(|_, lost| now.since(lost.since) < RECALLED_FOR);
-            let lost: Vec<Host> = self.to_recall().cloned().collect();
+        if self.stabilization.next_reconnect <= now {
+            self.stabilization.next_reconnect = now + self.config.reconnect_interval;
+            self.stabilization.lost.retain(|_, lost| now.since(lost.since) < RECONNECT_WINDOW);
+            let lost: Vec<Host> = self.reconnect_targets().cloned().collect();
             if let Some(host) = lost.choose(&mut self.random).cloned() {
-                self.greet(now, host, TRIES, effects);
+                self.send_stabilize(now, host, TRIES, effects);
             }
         }
-        self.greet_waiting(now, effects);
+        self.drain_waiting(now, effects);
     }
 
     /// Takes in a host that has spoken, and so is there.
-    pub(super) fn take_in(&mut self, now: Instant, host: &Host) {
-        self.greetings.forget(host.uuid);
-        self.links.add(now, [host.clone()]);
+    pub(super) fn add_live_host(&mut self, now: Instant, host: &Host) {
+        self.stabilization.forget(host.uuid);
+        self.routing_table.add(now, [host.clone()]);
     }
 
     /// Hears of hosts from others. Nobody is taken in before it answers a greeting: else hosts would tell
     /// each other of those that are gone.
-    pub(super) fn hear_of(
+    pub(super) fn consider_hosts(
         &mut self,
         now: Instant,
         hosts: impl IntoIterator<Item = Host>,
         effects: &mut Vec<Effect>,
     ) {
         for host in hosts {
-            let lost = self.greetings.lost.get(&host.uuid);
-            let is_lost = lost.is_some_and(|lost| now.since(lost.tried) < LATELY);
-            if !is_lost && self.links.get(host.uuid).is_none() {
-                self.greet_soon(host);
+            let lost = self.stabilization.lost.get(&host.uuid);
+            let is_lost = lost.is_some_and(|lost| now.since(lost.tried) < QUARANTINE);
+            if !is_lost && self.routing_table.get(host.uuid).is_none() {
+                self.enqueue_stabilize(host);
             }
         }
-        self.greet_waiting(now, effects);
+        self.drain_waiting(now, effects);
     }
 
-    pub(super) fn greet_soon(&mut self, host: Host) {
-        let Greetings { waiting, sent, .. } = &mut self.greetings;
+    pub(super) fn enqueue_stabilize(&mut self, host: Host) {
+        let Stabilization { waiting, sent, .. } = &mut self.stabilization;
         let is_other = host.uuid != self.own.uuid && !sent.contains_key(&host.uuid);
         if is_other && waiting.len() < WAITING_MAX {
             waiting.insert(host.uuid, host);
@@ -151,58 +151,59 @@ impl Chord {
 
     /// Leaves out a host that is gone.
     pub(super) fn drop_link(&mut self, now: Instant, host: Host) {
-        self.links.remove(host.uuid);
-        let lost = self.greetings.lost.entry(host.uuid);
+        self.routing_table.remove(host.uuid);
+        let lost = self.stabilization.lost.entry(host.uuid);
         lost.or_insert(Lost { host, since: now, tried: now }).tried = now;
     }
 
-    fn greet(&mut self, now: Instant, host: Host, tries: u32, effects: &mut Vec<Effect>) {
-        effects.push(Effect::Send(host.clone(), Message::Greet));
-        let deadline = now + self.config.patience;
-        self.greetings.sent.insert(host.uuid, Sent { host, tries, deadline });
+    fn send_stabilize(&mut self, now: Instant, host: Host, tries: u32, effects: &mut Vec<Effect>) {
+        effects.push(Effect::Send(host.clone(), Message::Stabilize));
+        let deadline = now + self.config.rpc_timeout;
+        self.stabilization.sent.insert(host.uuid, Sent { host, tries, deadline });
     }
 
-    fn greet_waiting(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn drain_waiting(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         while self.is_on_ring()
-            && self.greetings.sent.len() < GREETED_MAX
-            && let Some((_, host)) = self.greetings.waiting.pop_first()
+            && self.stabilization.sent.len() < IN_FLIGHT_MAX
+            && let Some((_, host)) = self.stabilization.waiting.pop_first()
         {
-            self.greet(now, host, 1, effects);
+            self.send_stabilize(now, host, 1, effects);
         }
     }
 
     /// Returns whose turn it is.
     fn next_in_turn(&mut self) -> Option<Host> {
-        if self.greetings.turns.is_empty() {
+        if self.stabilization.turns.is_empty() {
             self.begin_round();
         }
-        let node = self.greetings.turns.pop()?;
-        let is_asked = self.greetings.sent.contains_key(&node);
-        self.links.get(node).filter(|_| !is_asked).cloned()
+        let node = self.stabilization.turns.pop()?;
+        let is_asked = self.stabilization.sent.contains_key(&node);
+        self.routing_table.get(node).filter(|_| !is_asked).cloned()
     }
 
     /// Gives a turn to all neighbours and fingers, and to as many others that were not heard for long: nobody is
     /// forgotten while it answers, as any of them may be the only one that knows another part of the ring.
     fn begin_round(&mut self) {
-        let needed = self.links.needed_by(&self.own, self.config.successors);
+        let needed = self.routing_table.needed_by(&self.own, self.config.successors);
         let others = self.others().map(|host| host.uuid).filter(|host| !needed.contains(host));
         let mut others: Vec<Uuid> = others.collect();
-        others.sort_by_key(|host| self.links.heard(*host));
+        others.sort_by_key(|host| self.routing_table.heard(*host));
         others.truncate(needed.len());
         let mut turns: Vec<Uuid> = needed.into_iter().chain(others).collect();
         turns.shuffle(&mut self.random);
         // Those that SWIM watches need no haste.
         let unwatched = turns.iter().filter(|host| !self.members.contains(host)).count();
         let pause = self.config.round / unwatched.max(1) as u32;
-        self.greetings.pause = pause.min(self.config.turn_interval);
-        self.greetings.turns = turns;
+        self.stabilization.pause = pause.min(self.config.stabilize_interval);
+        self.stabilization.turns = turns;
     }
 
     /// Returns who might be back: those that were lost, and the hosts that this one was told to begin with.
-    fn to_recall(&self) -> impl Iterator<Item = &Host> {
-        let lost = &self.greetings.lost;
-        let is_missing =
-            |host: &&Host| self.links.get(host.uuid).is_none() && !lost.contains_key(&host.uuid);
+    fn reconnect_targets(&self) -> impl Iterator<Item = &Host> {
+        let lost = &self.stabilization.lost;
+        let is_missing = |host: &&Host| {
+            self.routing_table.get(host.uuid).is_none() && !lost.contains_key(&host.uuid)
+        };
         lost.values().map(|lost| &lost.host).chain(self.contacts.iter().filter(is_missing))
     }
 }

@@ -1,8 +1,8 @@
 //! Single faults, and what exactly comes of them.
 
 use super::*;
-use crate::chunks::endpoint::Holder as _;
-use crate::chunks::replicas::SLOW;
+use crate::chunks::endpoint::ChunkEndpoint as _;
+use crate::chunks::replicas::HEDGE_DELAY;
 use crate::fs::staging::{GRACE, RENEW_INTERVAL};
 use crate::{FsError, FsErrorKind};
 
@@ -13,10 +13,10 @@ fn check(script: impl AsyncFnOnce(&World, u64, ChunkId, [Uuid; 3])) {
         6,
         |_| {},
         async |world| {
-            let layout = world.client().layout();
+            let topology = world.client().topology();
             let content =
-                (0..100).find(|it| !layout.placement.owns(MASTER, id_of(*it).key())).unwrap();
-            let owners = layout.placement.owners(id_of(content).key());
+                (0..100).find(|it| !topology.placement.owns(MASTER, id_of(*it).key())).unwrap();
+            let owners = topology.placement.owners(id_of(content).key());
             script(world, content, id_of(content), owners.try_into().unwrap()).await;
         },
     );
@@ -49,7 +49,7 @@ fn a_read_goes_around_a_slow_node_and_a_lying_one_and_asks_the_slow_one_last_the
         stall(world, slow);
         world.change(lying, |it| it.lies = true);
         let client = world.client();
-        for expected in [SLOW..2 * SLOW, Duration::ZERO..SLOW] {
+        for expected in [HEDGE_DELAY..2 * HEDGE_DELAY, Duration::ZERO..HEDGE_DELAY] {
             let began = world.time.instant();
             assert_eq!(client.fetch(id).await.unwrap(), content.to_string());
             assert!(expected.contains(&world.time.instant().since(began)));
@@ -111,7 +111,7 @@ fn rot_on_two_owners_is_mended_although_nobody_reads() {
         world.wait(30).await;
         for owner in owners {
             let chunks = world.nodes()[&owner].chunks.clone();
-            assert_eq!(chunks.shelf().get(id).await.unwrap(), content.to_string());
+            assert_eq!(chunks.local().get(id).await.unwrap(), content.to_string());
         }
     });
 }

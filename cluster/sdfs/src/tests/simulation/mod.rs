@@ -38,10 +38,11 @@ impl Write {
     async fn begin(world: &World, contents: impl IntoIterator<Item = u64>) -> Result<Self> {
         let (request_id, mut chunks, client) = (RequestId::unique(), Vec::new(), world.client());
         for content in contents {
-            let (chunk, content) = client.name(vec![Bytes::from(content.to_string())]).await?;
+            let (chunk, content) =
+                client.make_chunk(vec![Bytes::from(content.to_string())]).await?;
             let known = world.ask(async |fs| fs.stage(request_id.uuid, chunk.id)).await?;
-            client.lay_out(&world.master().epoch_now());
-            if !(known && client.is_safe(chunk.id).await) {
+            client.set_layout(&world.master().current_layout());
+            if !(known && client.has_write_quorum(chunk.id).await) {
                 client.put(chunk.id, &content).await?;
             }
             chunks.push(chunk);
@@ -169,9 +170,10 @@ impl History {
             needed.extend(chunks.iter().map(|chunk| chunk.id));
         }
         assert_eq!(files, BTreeMap::new(), "they are gone");
-        let layout = fs.chunks().layout();
+        let topology = fs.chunks().topology();
         for (node, it) in &*world.nodes() {
-            let owned = needed.iter().copied().filter(|id| layout.placement.owns(*node, id.key()));
+            let owned =
+                needed.iter().copied().filter(|id| topology.placement.owns(*node, id.key()));
             let held: Vec<_> = it.chunks.list().into_iter().map(|(id, _)| id).collect();
             assert_eq!(held, owned.collect::<Vec<_>>(), "at {node}");
         }

@@ -17,17 +17,17 @@ use uuid::Uuid;
 
 use super::time::Time;
 use crate::StoredLog;
-use crate::chunks::endpoint::{Holder, Nodes, Proof};
+use crate::chunks::endpoint::{ChunkEndpoint, Nodes, Verification};
 use crate::chunks::id::ChunkId;
 use crate::chunks::node::Chunks;
-use crate::chunks::repair::Catalogue;
-use crate::chunks::replicas::Holders;
+use crate::chunks::repair::Catalog;
+use crate::chunks::replicas::Replicas;
 use crate::config::Config;
 use crate::error::{FsError, Result};
 use crate::fs::Sdfs;
 use crate::ring::inventory::comparison::{Answer, Summary};
-use crate::ring::layout::{Disk, Epoch};
-use crate::ring::liveness::Watch;
+use crate::ring::layout::{Disk, RingLayout};
+use crate::ring::liveness::LivenessTracker;
 use crate::testing::SimulatedDisk;
 use crate::threads::Threads;
 
@@ -95,10 +95,15 @@ impl World {
     }
 
     /// Returns a client that knows the epoch of now.
-    pub(super) fn client(&self) -> Holders {
-        let client =
-            Holders::new(None, Arc::new(self.link(CLIENT)), 1000, self.time.clone(), Threads::NONE);
-        client.lay_out(&self.master().epoch_now());
+    pub(super) fn client(&self) -> Replicas {
+        let client = Replicas::new(
+            None,
+            Arc::new(self.link(CLIENT)),
+            1000,
+            self.time.clone(),
+            Threads::NONE,
+        );
+        client.set_layout(&self.master().current_layout());
         client
     }
 
@@ -121,12 +126,12 @@ impl World {
         let files = log.map(|log| Sdfs::assemble(chunks.clone(), config, log).unwrap());
         let power = CancellationToken::new();
         if let Some(files) = &files {
-            self.time.spawn(powered(power.clone(), files.keep_tidy()));
-            self.time.spawn(powered(power.clone(), self.clone().tend(files.clone())));
+            self.time.spawn(powered(power.clone(), files.run_repair()));
+            self.time.spawn(powered(power.clone(), self.clone().reconcile_voters(files.clone())));
         } else {
             self.time.spawn(powered(
                 power.clone(),
-                chunks.clone().keep_tidy(move || Some(link.clone() as _)),
+                chunks.clone().run_repair(move || Some(link.clone() as _)),
             ));
         }
         let node = Node {
@@ -154,14 +159,14 @@ impl World {
         self.link(CLIENT).call_master(|files| logged(files.clone(), work(files))).await
     }
 
-    async fn tend(self, files: Sdfs) {
-        let (mut watch, none) = (Watch::default(), BTreeSet::new());
+    async fn reconcile_voters(self, files: Sdfs) {
+        let (mut watch, none) = (LivenessTracker::default(), BTreeSet::new());
         loop {
             let disk = |node: Uuid| {
                 (node, Disk { zone: (node.as_u128() % 2).to_string().into(), weight: 1 })
             };
             let present = self.link(MASTER).reachable().into_iter().map(disk).collect();
-            logged(files.clone(), files.tend_epoch(&mut watch, &present, &none, &none)).await;
+            logged(files.clone(), files.reconcile_layout(&mut watch, &present, &none, &none)).await;
             self.wait(1).await;
         }
     }
@@ -246,15 +251,15 @@ impl Nodes for Link {
         self.world.nodes().iter().filter(|(_, it)| !is_away(it)).map(|(node, _)| *node).collect()
     }
 
-    fn holder(&self, to: Uuid) -> Result<Arc<dyn Holder>> {
+    fn endpoint(&self, to: Uuid) -> Result<Arc<dyn ChunkEndpoint>> {
         Ok(Arc::new(Self { to, ..self.clone() }))
     }
 }
 
 #[async_trait]
-impl Holder for Link {
+impl ChunkEndpoint for Link {
     async fn put(&self, id: ChunkId, content: Bytes) -> Result<()> {
-        self.call(|node| async move { node.chunks.shelf().put(id, content).await }).await
+        self.call(|node| async move { node.chunks.local().put(id, content).await }).await
     }
 
     async fn get(&self, id: ChunkId) -> Result<Bytes> {
@@ -264,15 +269,20 @@ impl Holder for Link {
         .await
     }
 
-    async fn which(&self, ids: Vec<ChunkId>, proof: Proof) -> Result<Vec<ChunkId>> {
-        self.call(|node| async move { node.chunks.shelf().which(ids, proof).await }).await
+    async fn filter_stored(
+        &self,
+        ids: Vec<ChunkId>,
+        verification: Verification,
+    ) -> Result<Vec<ChunkId>> {
+        self.call(|node| async move { node.chunks.local().filter_stored(ids, verification).await })
+            .await
     }
 }
 
 #[async_trait]
-impl Catalogue for Link {
-    async fn epoch(&self) -> Result<Epoch> {
-        self.call_master(|files| async move { files.epoch().await }).await
+impl Catalog for Link {
+    async fn layout(&self) -> Result<RingLayout> {
+        self.call_master(|files| async move { files.layout().await }).await
     }
 
     async fn compare(&self, question: Vec<Summary>) -> Result<Vec<Answer>> {

@@ -23,10 +23,10 @@ impl Settled {
 
     /// Makes a host that knows its successors, predecessors and fingers and nobody else.
     fn with_fingers(&self, host: &Host) -> Chord {
-        let all = &self.knows_all.links;
+        let all = &self.knows_all.routing_table;
         let needed = all.needed_by(host, Config::default().successors);
         let mut chord = Chord::new(Config::default(), host.clone(), Vec::new(), NOW, 0);
-        chord.links.add(NOW, needed.into_iter().filter_map(|host| all.get(host).cloned()));
+        chord.routing_table.add(NOW, needed.into_iter().filter_map(|host| all.get(host).cloned()));
         chord
     }
 

@@ -286,7 +286,8 @@ impl World {
     /// Tells whether all hosts that run are on the ring and know nobody who is down.
     fn is_tidy(&self) -> bool {
         let is_up = |host: &Host| self.nodes[place(host)].chord.is_some();
-        self.running_chords().all(|(_, chord)| chord.is_on_ring() && chord.links.iter().all(is_up))
+        self.running_chords()
+            .all(|(_, chord)| chord.is_on_ring() && chord.routing_table.iter().all(is_up))
     }
 
     /// Looks for the owner of a key while the world stands still.
@@ -348,7 +349,7 @@ fn a_host_whose_only_contact_says_farewell_while_it_joins_tries_on() {
     let (contact, neighbours) = (world.nodes[0].host.clone(), Vec::new());
     world.change(2, |chord, now, effects| {
         chord.contacts.truncate(1);
-        chord.links = Links::default();
+        chord.routing_table = RoutingTable::default();
         chord.handle_message(now, &contact, Message::Leave { neighbours }, effects);
     });
     world.run(Duration::from_secs(10));

@@ -19,7 +19,7 @@ struct Model {
     hosts: Vec<Host>,
     successors: usize,
     /// What a host knows that knows a set of hosts.
-    links: Vec<Links>,
+    routing_table: Vec<RoutingTable>,
     /// Whom it names to another one: by the set, then by itself and the other one.
     told: Vec<[[Set; HOSTS]; HOSTS]>,
 }
@@ -27,22 +27,23 @@ struct Model {
 impl Model {
     fn new(layout: usize, successors: usize) -> Self {
         let hosts: Vec<Host> = (0..HOSTS).map(|node| host(layout * HOSTS + node, 2)).collect();
-        let links = (0..1 << HOSTS).map(|set| {
-            let mut links = Links::default();
-            links.add(Instant::MIN, members(set).map(|host| hosts[host].clone()));
-            links
+        let routing_table = (0..1 << HOSTS).map(|set| {
+            let mut routing_table = RoutingTable::default();
+            routing_table.add(Instant::MIN, members(set).map(|host| hosts[host].clone()));
+            routing_table
         });
-        let (links, told) = (links.collect(), Vec::new());
-        let mut model = Self { hosts, successors, links, told };
-        model.told = model.links.iter().map(|links| model.told_by(links)).collect();
+        let (routing_table, told) = (routing_table.collect(), Vec::new());
+        let mut model = Self { hosts, successors, routing_table, told };
+        model.told =
+            model.routing_table.iter().map(|routing_table| model.told_by(routing_table)).collect();
         model
     }
 
-    fn told_by(&self, links: &Links) -> [[Set; HOSTS]; HOSTS] {
+    fn told_by(&self, routing_table: &RoutingTable) -> [[Set; HOSTS]; HOSTS] {
         std::array::from_fn(|own| {
             std::array::from_fn(|to| {
                 let own = self.hosts[own].uuid;
-                self.set(&links.neighbours(&self.hosts[to], own, self.successors))
+                self.set(&routing_table.neighbours(&self.hosts[to], own, self.successors))
             })
         })
     }
@@ -54,7 +55,7 @@ impl Model {
     }
 
     /// Has one host greet another, of which it gets to know more if that is there.
-    fn greet(&self, state: &mut State, from: usize, to: usize) -> Set {
+    fn send_stabilize(&self, state: &mut State, from: usize, to: usize) -> Set {
         if state[to] == 0 {
             state[from] &= !(1 << to);
             return 0;
@@ -65,15 +66,15 @@ impl Model {
     }
 
     /// Has a host greet those that it has heard of and does not know.
-    fn hear_of(&self, state: &mut State, host: usize, others: Set) {
+    fn consider_hosts(&self, state: &mut State, host: usize, others: Set) {
         for other in members(others & !state[host]) {
-            self.greet(state, host, other);
+            self.send_stabilize(state, host, other);
         }
     }
 
     /// Has a host look for who is behind one of its points.
     fn search(&self, state: &mut State, host: usize, point: Key) {
-        let near = |host: usize| self.links[state[host]].near(point, self.successors);
+        let near = |host: usize| self.routing_table[state[host]].near(point, self.successors);
         let own = self.hosts[host].uuid;
         let mut lookup = Lookup::new(point, own, near(host)).without(own);
         while let Some(asked) = lookup.next().cloned() {
@@ -83,7 +84,7 @@ impl Model {
             }
         }
         let owner = self.set(lookup.owner());
-        self.hear_of(state, host, owner);
+        self.consider_hosts(state, host, owner);
     }
 
     /// Returns what can come after a state.
@@ -92,9 +93,9 @@ impl Model {
         for host in members(running) {
             for other in members(state[host] & !(1 << host)) {
                 let mut after = *state;
-                let told = self.greet(&mut after, host, other);
+                let told = self.send_stabilize(&mut after, host, other);
                 next.push(after);
-                self.hear_of(&mut after, host, told);
+                self.consider_hosts(&mut after, host, told);
                 next.push(after);
             }
             for point in points_of(self.hosts[host].uuid, 2) {
@@ -112,9 +113,9 @@ impl Model {
             (0..HOSTS).filter(|host| state[*host] != 0).fold(0, |set, host| set | (1 << host));
         members(running).all(|host| {
             let own = &self.hosts[host];
-            let neighbours = points_of(own.uuid, 2)
-                .into_iter()
-                .flat_map(|point| self.links[running].next_to(point, own.uuid, self.successors));
+            let neighbours = points_of(own.uuid, 2).into_iter().flat_map(|point| {
+                self.routing_table[running].next_to(point, own.uuid, self.successors)
+            });
             self.set(neighbours) & !state[host] == 0 && state[host] & !running == 0
         })
     }
