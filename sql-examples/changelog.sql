@@ -1,5 +1,5 @@
--- Results that are updated, kept in SDFS: the files hold changes, and whoever reads the table sees the rows
--- that stand.
+-- Stores an updating result in SDFS. The files contain a changelog, and a query of the table
+-- returns the current rows.
 --
 --   rainstorm run sql-examples/changelog.sql
 

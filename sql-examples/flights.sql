@@ -1,5 +1,5 @@
--- Departures of US flights, January to March 2001: loads a file into SDFS, aggregates it per
--- airport and week, and per state with the airports' table, and prints the worst of both.
+-- US flight departures, January to March 2001. Loads a file into SDFS, computes weekly delays
+-- per airport and, through a join, per state, and prints the worst of both.
 --
 --   rainstorm run sql-examples/flights.sql
 
@@ -29,7 +29,7 @@ CREATE TABLE airports (
   'csv.null-literal' = 'NA'
 );
 
--- The same flights as a stream: its watermark says that none departs later than it is reported.
+-- The same flights as a stream, with the departure time as event time.
 CREATE TABLE flights (
   departed_at TIMESTAMP(3),
   origin STRING,

@@ -1,10 +1,10 @@
--- Files as they come: flights per week from Chicago, of the files in data and of every file that is added
--- there while this runs. A week is shown once a later flight has been seen.
+-- Follows a directory: counts flights from Chicago per week, over the existing files and every
+-- file added while the query runs. A week is printed once a later flight has been read.
 --
 --   rainstorm run sql-examples/follow.sql
 --
--- The LIMIT ends it. Without one it runs until Ctrl-C: take it out, and copy flights.csv under another name
--- like flights-2.csv. A file is taken once nobody has written it for an interval.
+-- The LIMIT ends the query. Remove it to run until Ctrl-C, and copy flights.csv to a new name such
+-- as flights-2.csv. A file is read once it has been unchanged for one interval.
 
 CREATE TABLE IF NOT EXISTS arriving_flights (
   departed_at TIMESTAMP(3),

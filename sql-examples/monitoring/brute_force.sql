@@ -1,5 +1,5 @@
--- Log-ins tried by force: addresses from which five passwords failed within ten minutes, on any machine.
--- Nodes follow sshd with --log-files syslog:/var/log/auth.log. For a try, here is a log that is made up:
+-- Brute-force logins: addresses with five failed passwords within ten minutes, on any machine.
+-- Nodes follow sshd with --log-files syslog:/var/log/auth.log. To try it with a sample log:
 --
 --   rainstorm logs import sql-examples/data/auth.log --format syslog --master ADDR
 --

@@ -1,5 +1,5 @@
--- The share of errors in what each node has logged, by the minute.
--- With --set execution.runtime-mode=streaming it goes on, and shows each minute once that is over.
+-- The percentage of errors among each node's log lines, per minute.
+-- With --set execution.runtime-mode=streaming it keeps running, and prints each finished minute.
 --
 --   rainstorm run sql-examples/monitoring/error_rate.sql --master ADDR
 

@@ -1,4 +1,4 @@
--- How far the watermark of each running operator is behind the clock, and what it holds meanwhile.
+-- The watermark lag, late rows and state size of each running operator.
 --
 --   rainstorm run sql-examples/monitoring/lag_by_operator.sql --master ADDR
 

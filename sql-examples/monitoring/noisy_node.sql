@@ -1,5 +1,5 @@
--- An alert: minutes in which one node has logged ten times as much as the others on average.
--- With --set execution.runtime-mode=streaming it goes on; an INSERT does so by itself.
+-- An alert for minutes in which one node logged ten times the average of the others.
+-- It keeps running with --set execution.runtime-mode=streaming, or as an INSERT.
 --
 --   rainstorm run sql-examples/monitoring/noisy_node.sql --master ADDR
 
@@ -15,5 +15,5 @@ WITH by_node AS (
 SELECT one.window_start, one.node, one.lines, of_all.lines - one.lines AS of_all_others
 FROM by_node AS one
 JOIN of_all ON one.window_start = of_all.window_start AND one.window_end = of_all.window_end
--- A few lines are no storm, even where all others are silent.
+-- Ignore small counts, even if all other nodes are silent.
 WHERE one.lines >= 100 AND one.lines * (of_all.nodes - 1) >= 10 * (of_all.lines - one.lines);

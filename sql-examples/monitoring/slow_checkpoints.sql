@@ -1,4 +1,4 @@
--- The slowest checkpoints of the last hour. The logs have all of them, rainstorm.checkpoints the last ten of each job.
+-- The slowest checkpoints of the last hour. (rainstorm.checkpoints has only the last ten per job.)
 --
 --   rainstorm run sql-examples/monitoring/slow_checkpoints.sql --master ADDR
 

@@ -1,5 +1,5 @@
 -- Nexmark query 0: every bid, passed through.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q0 (
   auction BIGINT,
   bidder BIGINT,

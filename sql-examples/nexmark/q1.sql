@@ -1,5 +1,5 @@
 -- Nexmark query 1: every bid with its price in euro.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q1 (
   auction BIGINT,
   bidder BIGINT,

@@ -1,5 +1,5 @@
 -- Nexmark query 10: every bid, into files by day and minute.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 -- Variables:
 --   ${OUTPUT}  the URL of the directory to write to
 CREATE TABLE nexmark_q10 (

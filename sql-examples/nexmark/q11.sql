@@ -1,5 +1,5 @@
--- Nexmark query 11: the bids of every bidder until there is none for ten seconds.
--- It follows source.sql or source_parquet.sql.
+-- Nexmark query 11: bids per bidder and session, with a gap of ten seconds.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q11 (
   bidder BIGINT,
   bid_count BIGINT,

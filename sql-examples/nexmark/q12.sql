@@ -1,5 +1,5 @@
 -- Nexmark query 12: bids per bidder and ten seconds of processing time.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q12 (
   bidder BIGINT,
   bid_count BIGINT,

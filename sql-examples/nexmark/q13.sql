@@ -1,5 +1,5 @@
--- Nexmark query 13: every bid with a value from a bounded table.
--- It follows source.sql or source_parquet.sql.
+-- Nexmark query 13: every bid joined with a bounded table.
+-- Run it after source.sql or source_parquet.sql.
 -- Variables:
 --   ${SIDE}  the URL of a CSV file with the columns key and value
 CREATE TABLE side_input (

@@ -1,5 +1,5 @@
--- Nexmark query 14: bids of a middling price, by time of day, with a function of the user's.
--- It follows source.sql or source_parquet.sql.
+-- Nexmark query 14: mid-priced bids by time of day, with a user-defined function.
+-- Run it after source.sql or source_parquet.sql.
 CREATE FUNCTION count_char(text VARCHAR, character VARCHAR) RETURNS BIGINT
 RETURN CHAR_LENGTH(text) - CHAR_LENGTH(REPLACE(text, character, ''));
 

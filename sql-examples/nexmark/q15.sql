@@ -1,5 +1,5 @@
 -- Nexmark query 15: bids, bidders and auctions of every day, by price.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q15 (
   `day` VARCHAR,
   total_bids BIGINT,

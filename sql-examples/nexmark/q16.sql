@@ -1,5 +1,5 @@
 -- Nexmark query 16: bids, bidders and auctions of every channel and day, by price.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q16 (
   channel VARCHAR,
   `day` VARCHAR,

@@ -1,5 +1,5 @@
--- Nexmark query 17: what happened to every auction on every day.
--- It follows source.sql or source_parquet.sql.
+-- Nexmark query 17: bid statistics per auction and day.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q17 (
   auction BIGINT,
   `day` VARCHAR,

@@ -1,5 +1,5 @@
 -- Nexmark query 18: the last bid of every bidder on every auction.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q18 (
   auction BIGINT,
   bidder BIGINT,

@@ -1,5 +1,5 @@
 -- Nexmark query 19: the ten highest bids of every auction.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q19 (
   auction BIGINT,
   bidder BIGINT,

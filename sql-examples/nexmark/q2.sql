@@ -1,5 +1,5 @@
 -- Nexmark query 2: bids on some auctions.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q2 (
   auction BIGINT,
   price BIGINT

@@ -1,5 +1,5 @@
 -- Nexmark query 20: bids with their auction, of category 10.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q20 (
   auction BIGINT,
   bidder BIGINT,

@@ -1,5 +1,5 @@
 -- Nexmark query 21: bids with the number of their channel.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q21 (
   auction BIGINT,
   bidder BIGINT,

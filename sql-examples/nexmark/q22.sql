@@ -1,5 +1,5 @@
 -- Nexmark query 22: the directories in the URLs of bids.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q22 (
   auction BIGINT,
   bidder BIGINT,

@@ -1,5 +1,5 @@
--- Nexmark query 23: bids of people who also sell, with what is known of them and of their auctions.
--- It follows source.sql or source_parquet.sql.
+-- Nexmark query 23: bids of people who also sell, with their details and their auctions.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q23 (
   auction BIGINT,
   bidder BIGINT,

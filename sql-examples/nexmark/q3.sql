@@ -1,5 +1,5 @@
 -- Nexmark query 3: who sells in category 10 from Oregon, Idaho or California.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q3 (
   name VARCHAR,
   city VARCHAR,

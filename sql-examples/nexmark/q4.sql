@@ -1,5 +1,5 @@
 -- Nexmark query 4: the average price at which auctions of each category close.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q4 (
   category BIGINT,
   final DOUBLE,

@@ -1,5 +1,5 @@
 -- Nexmark query 5: the auctions with the most bids of the last ten seconds, every two seconds.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q5 (
   auction BIGINT,
   num BIGINT

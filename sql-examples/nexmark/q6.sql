@@ -1,5 +1,5 @@
 -- Nexmark query 6: the average price of the last auctions of every seller, by the time of the winning
--- bid. It follows source.sql or source_parquet.sql.
+-- bid. Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q6 (
   seller BIGINT,
   avg_price DOUBLE
@@ -7,7 +7,7 @@ CREATE TABLE nexmark_q6 (
   'connector' = 'blackhole'
 );
 
--- Events that end would be answered in batch.
+-- Bounded input would otherwise run in batch mode.
 SET 'execution.runtime-mode' = 'streaming';
 
 INSERT INTO nexmark_q6

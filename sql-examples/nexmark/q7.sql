@@ -1,5 +1,5 @@
 -- Nexmark query 7: the highest bids of every ten seconds.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q7 (
   auction BIGINT,
   bidder BIGINT,

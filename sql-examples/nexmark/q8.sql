@@ -1,5 +1,5 @@
 -- Nexmark query 8: who opened auctions within the ten seconds in which they registered.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q8 (
   id BIGINT,
   name VARCHAR,

@@ -1,5 +1,5 @@
 -- Nexmark query 9: the winning bid of every auction.
--- It follows source.sql or source_parquet.sql.
+-- Run it after source.sql or source_parquet.sql.
 CREATE TABLE nexmark_q9 (
   id BIGINT,
   itemName VARCHAR,

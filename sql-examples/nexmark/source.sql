@@ -1,5 +1,5 @@
 -- Nexmark's events, generated, and the views that the queries read.
--- `rainstorm nexmark` puts this before a query's file and sets the variables:
+-- `rainstorm nexmark` runs this before each query and sets the variables:
 --   ${EVENTS}  the number of events
 CREATE TABLE nexmark (
   event_type INT,

@@ -1,5 +1,5 @@
 -- Nexmark's events, read from Parquet files, and the views that the queries read.
--- `rainstorm nexmark --source parquet` puts this before a query's file and sets the variables:
+-- `rainstorm nexmark --source parquet` runs this before each query and sets the variables:
 --   ${INPUT}  the URL of the directory with the files that write_parquet.sql wrote
 CREATE TABLE nexmark (
   event_type INT,

@@ -1,5 +1,5 @@
 -- Writes Nexmark's events to Parquet files, for source_parquet.sql to read.
--- `rainstorm nexmark --write` puts source.sql before this and sets the variables:
+-- `rainstorm nexmark --write` runs source.sql before this and sets the variables:
 --   ${OUTPUT}  the URL of the directory to write to
 CREATE TABLE dump (
   event_type INT,

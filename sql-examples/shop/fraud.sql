@@ -1,5 +1,5 @@
--- A pattern by joins of a stream with itself: a card is tried with a few cents, and within ten minutes
--- it pays a large sum in another country. Payments are kept only for as long as they may be part of that.
+-- Detects a pattern with an interval self-join: a card is tested with a few cents, and within ten
+-- minutes pays a large sum in another country. Payments stay in state only while they can match.
 --
 --   rainstorm run sql-examples/shop/fraud.sql
 

@@ -1,5 +1,5 @@
--- A join without a bound on time: what each customer has spent. Whichever comes first, an order or its
--- customer, waits for the other; who has ordered nothing, and an order of a stranger, are kept, too.
+-- A full outer join without a time bound: what each customer has spent. Rows may arrive in any
+-- order. Customers without orders and orders of unknown customers are included.
 --
 --   rainstorm run sql-examples/shop/orders_with_customers.sql
 

@@ -1,4 +1,4 @@
--- OVER: each order with what its customer has spent so far, and with all orders of the half hour before it.
+-- OVER: each order with its customer's running total and the order count of the last half hour.
 --
 --   rainstorm run sql-examples/shop/running_totals.sql
 

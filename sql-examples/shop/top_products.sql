@@ -1,4 +1,4 @@
--- Top-N: the two products that brought in most in each hour, as soon as it is over.
+-- Window Top-N: the two products with the highest revenue in each hour, printed when it ends.
 --
 --   rainstorm run sql-examples/shop/top_products.sql
 

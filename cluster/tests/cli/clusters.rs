@@ -1,3 +1,5 @@
+//! Starting and using clusters from the command line.
+
 use std::path::Path;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! All of `object_store::integration`, which says what a store has to do.
+//! Runs the conformance suite `object_store::integration` against SDFS.
 
 use std::sync::Arc;
 

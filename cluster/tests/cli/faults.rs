@@ -1,8 +1,8 @@
-//! Puts, appends and renames while masters are killed, stopped and cut off. Afterwards every acknowledged write is
-//! there and right, nothing else is, and a watch has told of each append once.
+//! Puts, appends and renames while masters are killed, suspended and partitioned. Afterwards every
+//! acknowledged write is intact, nothing else exists, and a watch has reported each append once.
 //!
-//! `RAINSTORM_MASTERS_KILLS` says how many are killed, `RAINSTORM_MASTERS_OUTAGE` for how many seconds one stays
-//! stopped or cut off after the others have gone on.
+//! `RAINSTORM_MASTERS_KILLS` sets the number of kills. `RAINSTORM_MASTERS_OUTAGE` sets how many
+//! seconds a master stays suspended or partitioned after the others have failed over.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ fn file(writer: usize, round: usize) -> (Path, String) {
     (format!("files/{writer}-{round}").into(), line(writer, round).repeat(lines))
 }
 
-/// Writers, each of whose calls fails or shows if it is done twice.
+/// Writers whose calls fail or leave a trace if they are applied twice.
 pub(crate) struct Load {
     store: RemoteStore,
     /// How many each has finished.

@@ -1,3 +1,5 @@
+//! The `rainstorm fs` commands.
+
 use std::sync::Arc;
 
 use rainstorm_cluster::fs::{Config, FilesServer, Sdfs};

@@ -1,4 +1,4 @@
-//! Clusters that have a key.
+//! Clusters with a secret key.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Logs of nodes to which bad things happen.
+//! The logs of nodes under faults.
 
 use std::fmt::Write as _;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What nodes have logged, now and before they died.
+//! Searching the logs of live and dead nodes.
 
 use std::path::Path;
 use std::process::Stdio;

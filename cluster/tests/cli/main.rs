@@ -1,5 +1,5 @@
-//! The program as a process: what it prints, where, and how it ends. Its master is one of the
-//! tests, so that every answer is known.
+//! Tests of the `rainstorm` binary: its output streams and exit codes. The master is a mock, so
+//! every response is known.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail by panicking, too")]
 
@@ -36,7 +36,7 @@ use std::process::{Output, Stdio};
 
 use tokio::process::{Child, Command};
 
-/// What a run of the program left.
+/// The output and exit status of a run.
 struct Ran {
     code: Option<i32>,
     stdout: String,

@@ -1,4 +1,4 @@
-//! A master whose answers are given.
+//! A mock master with scripted responses.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 type Events = Pin<Box<dyn Stream<Item = Result<proto::ExecuteEvent, Status>> + Send>>;
 
-/// How an answer goes on after its events.
+/// What a response does after its events.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Then {
     End,
@@ -38,7 +38,7 @@ pub(crate) struct FakeMaster {
     seen: Arc<Seen>,
 }
 
-/// What the master was asked.
+/// The requests that the master received.
 #[derive(Default)]
 pub(crate) struct Seen {
     pub(crate) requests: Mutex<Vec<proto::ExecuteRequest>>,
@@ -58,7 +58,7 @@ pub(crate) async fn start(events: Vec<Event>, then: Then, stuck: bool) -> (Strin
     (address, seen)
 }
 
-/// Knows nobody else.
+/// A node that knows no other members.
 pub(crate) struct Alone;
 
 #[tonic::async_trait]

@@ -1,4 +1,4 @@
-//! Several masters, of which one leads and any may die.
+//! Several masters: leader election and failover.
 
 use std::path::Path;
 

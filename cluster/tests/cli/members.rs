@@ -1,4 +1,4 @@
-//! Nodes that join, stand still, come back and leave.
+//! Membership: nodes that join, hang, rejoin and leave.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What a cluster tells of itself: in SQL, to Prometheus, and by `jobs`.
+//! Cluster monitoring through SQL, Prometheus and `rainstorm jobs`.
 
 use std::path::Path;
 

@@ -1,3 +1,5 @@
+//! The `rainstorm nexmark` command.
+
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::{interrupt, rainstorm, run};

@@ -1,3 +1,5 @@
+//! The REPL, on a terminal.
+
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The way to a node, which can be cut.
+//! A proxy in front of a node, for simulating network partitions.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,7 +11,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::io::InspectReader;
 
-/// Forwards connections and packets. While it is cut packets are lost, and connections stand still without a word.
+/// Forwards connections and packets. While it is cut, packets are dropped and connections stall
+/// silently.
 pub(crate) struct Proxy {
     /// What the node is to advertise,
     pub(crate) front: SocketAddr,

@@ -1,4 +1,4 @@
-//! Nodes as processes, to which anything may be done.
+//! A test cluster of processes, with fault injection.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,7 +15,8 @@ use tokio::process::Child;
 use crate::proxy::Proxy;
 use crate::{Ran, rainstorm, run};
 
-/// Nodes, each with a data directory of its name. Those whose names begin with `w` are workers, others masters.
+/// Nodes, each with a data directory of its name. Names that start with `w` are workers, and the
+/// others masters.
 pub(crate) struct Quorum {
     pub(crate) running: BTreeMap<String, Child>,
     /// Of all that were ever started.

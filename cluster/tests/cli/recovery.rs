@@ -1,4 +1,4 @@
-//! Masters whose disks are new, damaged, wiped or lost.
+//! Recovery of masters whose disks are new, corrupt, wiped or lost.
 
 use std::fs;
 use std::path::Path;

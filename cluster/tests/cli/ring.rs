@@ -1,4 +1,4 @@
-//! Chunks on the disks of several nodes.
+//! Chunk replication across several nodes.
 
 use std::path::Path;
 

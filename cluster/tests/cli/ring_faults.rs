@@ -1,4 +1,4 @@
-//! The writers of [`crate::faults`], with its settings, while nodes that have chunks die, stand still, come and go.
+//! The workload and settings of [`crate::faults`], while storage nodes die, hang, join and leave.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What becomes of scripts before and after they run: refusals, warnings, notes.
+//! The errors, warnings and notes of scripts before and after they run.
 
 use std::path::Path;
 

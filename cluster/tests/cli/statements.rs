@@ -1,3 +1,5 @@
+//! Running SQL statements and printing their results.
+
 use std::process::Stdio;
 use std::sync::Arc;
 

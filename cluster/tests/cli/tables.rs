@@ -1,4 +1,4 @@
-//! Tables under the machine's limits and its clock.
+//! Tables under operating-system limits and clock changes.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;

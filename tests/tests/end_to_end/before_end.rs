@@ -1,4 +1,4 @@
-//! What a query has shown while its sources are held open after their last row.
+//! Checks a query's output while its sources stay open after their last row.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(crate) async fn expect_shown(mut child: Child, due: &[&str]) -> Result<(), F
     }
 }
 
-/// Rows with how often they stand.
+/// Rows with their multiplicities.
 #[derive(Debug, Default)]
 struct Shown {
     rows: BTreeMap<String, i64>,

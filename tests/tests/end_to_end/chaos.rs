@@ -1,6 +1,6 @@
-//! A cluster in which everything breaks, and whose tables are right in the end.
+//! A chaos test: injects random faults into a cluster and checks its tables at the end.
 //!
-//! `RAINSTORM_CHAOS_FAULTS` says how many faults there are, `RAINSTORM_CHAOS_SEED` which.
+//! `RAINSTORM_CHAOS_FAULTS` sets the number of faults, and `RAINSTORM_CHAOS_SEED` the seed.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -174,7 +174,7 @@ async fn tables(place: &Place, at: &[&str]) -> Result<BTreeMap<&'static str, Vec
     Ok(tables)
 }
 
-/// Processes, and the way to the master, which can be cut.
+/// The processes, and a proxy to the master that can be cut.
 struct Cluster {
     place: Place,
     master: Child,
@@ -319,7 +319,7 @@ async fn signal(process: &Child, name: &str) -> Result<(), Failed> {
     Ok(())
 }
 
-/// Connections and packets through this process.
+/// A proxy for connections and packets.
 struct Way {
     address: String,
     connections: Arc<Mutex<JoinSet<()>>>,

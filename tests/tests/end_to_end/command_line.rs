@@ -1,4 +1,4 @@
-//! Commands, their exit status and what they say when something is wrong.
+//! Commands, their exit codes and their error messages.
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Every example runs, prints what it says it does, and the same when it is run again.
+//! Every example runs, prints its documented output, and prints the same on a second run.
 
 use libtest_mimic::{Failed, Trial};
 

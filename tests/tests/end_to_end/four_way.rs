@@ -1,7 +1,6 @@
-//! The same query four ways, with the same rows: one task, many tasks, stopped and restored at
-//! another parallelism, and on two worker processes; and the rows are those that DataFusion's
-//! batch engine gives for the same events. The events come out of order, within the bound of the
-//! watermark.
+//! Runs each query four ways: in one task, in many tasks, stopped and restored at another
+//! parallelism, and on two worker processes. All must match DataFusion's batch engine on the same
+//! events, which arrive out of order within the watermark's bound.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Jobs whose process is killed at any moment, and that go on from their checkpoints.
+//! Jobs that are killed at arbitrary moments and resume from their checkpoints.
 
 use std::collections::VecDeque;
 use std::path::Path;

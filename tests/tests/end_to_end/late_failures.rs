@@ -1,4 +1,4 @@
-//! What fails on rows is told in SQL's words, by streams and by DataFusion's batch engine.
+//! Runtime errors are reported in SQL terms, in both streaming and batch mode.
 
 use std::fmt::Write;
 

@@ -1,8 +1,8 @@
-//! The program as people use it: commands, scripts, results, failures.
+//! End-to-end tests of commands, scripts, results and failures.
 //!
-//! This executable is the program as well: with `program` as its first argument it is `rainstorm`
-//! with the arguments after it, so that tests and the child processes of `rainstorm local` are
-//! real processes without a second binary.
+//! This executable doubles as the program: if its first argument is `program`, it runs `rainstorm`
+//! with the remaining arguments. Tests and the children of `rainstorm local` are therefore real
+//! processes without a second binary.
 
 mod before_end;
 mod chaos;

@@ -1,4 +1,5 @@
-//! A job that goes over its budget fails by it, and no process is larger than the books say.
+//! A job that exceeds its memory budget fails, and no process uses more memory than is accounted
+//! for.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Shows what a worker says of a job's memory when it is over.
 const LOG: (&str, &str) = ("RAINSTORM_LOG", "error,rainstorm_cluster::worker::attempt=info");
 
-/// A query over random rows: `t` never ends, `b` does.
+/// A query over random rows: table `t` is unbounded, and `b` is bounded.
 struct Case {
     name: &'static str,
     /// The columns of the table that it writes.

@@ -1,4 +1,4 @@
-//! The benchmark's command.
+//! The `rainstorm nexmark` command.
 
 use libtest_mimic::{Failed, Trial};
 

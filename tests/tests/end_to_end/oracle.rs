@@ -1,4 +1,5 @@
-//! What DataFusion's batch engine answers to the queries of `tests/oracle` on the same events.
+//! The expected results: the queries of `tests/oracle`, run by DataFusion's batch engine on the
+//! same events.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

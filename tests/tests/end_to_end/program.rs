@@ -15,7 +15,7 @@ pub(crate) const AS_PROGRAM: &str = "program";
 /// A run that takes longer hangs.
 const LONGEST: Duration = Duration::from_mins(2);
 
-/// What a run printed and how it ended.
+/// The output and exit status of a run.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) stdout: String,

@@ -1,9 +1,9 @@
-//! SQL with its expected rows: every file in `tests/sql`, on one worker and in parallel.
+//! Runs every sqllogictest file in `tests/sql`, on one worker and in parallel.
 //!
-//! What streams can do of it runs once more with all tables held open after their last row, and
-//! has to show the same rows while they are. Of windows and joins within an interval only those
-//! are due whose time has passed: a comment in the query says which, by how they begin, as in
-//! `-- before the end: 2024-01-01 00:00:00.000`. A count without a row to count is due at the end.
+//! Queries that streaming supports run once more with all tables held open after their last row,
+//! and must show the same rows before the end. Windows and interval joins show only the rows that
+//! the watermark has passed; a comment in the query lists those by prefix, as in `-- before the
+//! end: 2024-01-01 00:00:00.000`. A count over no rows is emitted only at the end.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -50,14 +50,14 @@ async fn check(file: PathBuf, parallelism: &'static str) -> Result<(), Failed> {
     Ok(())
 }
 
-/// A database whose every statement is a run of the program.
+/// A database that runs the program once per statement.
 struct Prompt<'a> {
     place: &'a Place,
     master: String,
     parallelism: &'static str,
 }
 
-/// What the program said when it failed.
+/// The error message of a failed run.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Refused(String);

@@ -1,4 +1,4 @@
-//! A wall clock that is set while everything runs.
+//! Jobs whose wall clock is changed while they run.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::testbed::{Testbed, numbers, script, with};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
 
-/// The machine's clocks, of which somebody sets the one on the wall.
+/// The system clock, with a wall time that the test can set.
 #[derive(Debug, Default)]
 struct ClockThatIsSet {
     ahead_ms: AtomicI64,

@@ -1,4 +1,4 @@
-//! LIMIT ends what it limits.
+//! A satisfied LIMIT stops its sources.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tables that files are added to.
+//! Sources that monitor a directory for new files.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Jobs that get another number of tasks while they run.
+//! Jobs that are rescaled while they run.
 
 use rainstorm_proto::client::ExecuteRequest;
 

@@ -1,4 +1,4 @@
-//! Jobs that are started again under their name.
+//! Jobs that are restarted under the same name.
 
 use std::cell::Cell;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Scripts with INSERTs that never end, one after the other.
+//! Scripts with several consecutive unbounded INSERTs.
 
 use rainstorm_proto::client::{CancelJobRequest, ExecuteRequest, Progress, Restore};
 

@@ -1,4 +1,4 @@
-//! An embedded cluster and what scripts on it answer.
+//! An embedded cluster for running scripts.
 
 use std::io::Cursor;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use rainstorm_engine::time::{Clock as _, ClockRef, SystemClock};
 use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{ExecuteRequest, Failed, ListJobsRequest, Progress, RowsStarted};
 
-/// What a script answered.
+/// The result of a script.
 #[derive(Debug, Default)]
 pub(crate) struct Answer {
     pub(crate) jobs: Vec<String>,

@@ -1,4 +1,4 @@
-//! The tasks of a job in this process, which take checkpoints and go on from them.
+//! Runs the tasks of a job in this process, with checkpoints and restores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use rainstorm_engine::task::{self, ClientSink, Task, TaskCommand, TaskEvent, Tas
 use rainstorm_engine::{Epoch, Error, Generation, JobId, OperatorId, Result};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// What a job goes on from.
+/// The state that a job resumes from.
 #[derive(Default)]
 pub(crate) struct Checkpoint {
     state: BTreeMap<OperatorId, Vec<StateTable>>,

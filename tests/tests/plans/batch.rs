@@ -1,4 +1,4 @@
-//! DataFusion's batch engine on the same rows, where a query's text is plain SQL.
+//! Runs a query with DataFusion's batch engine, if it is standard SQL.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A query over tables, and whether the engine answers it rightly.
+//! A test case: a query over tables, and the check of the engine's result.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -24,7 +24,7 @@ pub(crate) struct Case {
     pub(crate) ttl_seconds: u64,
 }
 
-/// What is wrong, and how.
+/// A mismatch between the actual and the expected result.
 #[derive(Debug, Clone)]
 pub(crate) struct Difference {
     /// The same for faults that look alike.
@@ -32,7 +32,7 @@ pub(crate) struct Difference {
     pub(crate) detail: String,
 }
 
-/// How a query that is no fault went.
+/// The outcome of a case without a mismatch.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     Right,
@@ -40,7 +40,7 @@ pub(crate) enum Outcome {
     Refused(String),
 }
 
-/// How often each row is there; those that must be and those that may be.
+/// The multiplicity of each row, for required and for permitted rows.
 type Counts = BTreeMap<String, i64>;
 
 impl Case {

@@ -1,4 +1,5 @@
-//! Runs a query in this process on a simulated clock, and tells what came before the end.
+//! Runs a query in this process on a simulated clock, and records its output before the end of
+//! input.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -26,7 +27,7 @@ use super::value::{START_MS, Value};
 /// Rows with their weights.
 pub(crate) type Changes = Vec<(Vec<Value>, i64)>;
 
-/// What a run has emitted.
+/// The output of a run.
 #[derive(Debug, Default)]
 pub(crate) struct Emitted {
     pub(crate) before_end: Changes,

@@ -1,4 +1,4 @@
-//! Scalar expressions over the columns of one or two inputs: their text and their value.
+//! Scalar expressions over the columns of one or two inputs: their SQL and their evaluation.
 
 use std::cmp::Ordering;
 

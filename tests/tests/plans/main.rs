@@ -1,8 +1,8 @@
-//! Random queries over random rows, against an interpreter of our own and, where their text is
-//! plain SQL, DataFusion's batch engine: when the rows have come but not the end, and at the end.
+//! Differential tests of random queries over random rows, before and at the end of input. The
+//! references are our own interpreter and, for standard SQL, DataFusion's batch engine.
 //!
-//! `RAINSTORM_PLANS_SEED` and `RAINSTORM_PLANS_CASES` make longer or other runs. A failure shows the
-//! seed of its case, and the smallest script found that fails alike.
+//! `RAINSTORM_PLANS_SEED` and `RAINSTORM_PLANS_CASES` set the seed and the number of cases. A
+//! failure prints its seed and the smallest script found that fails in the same way.
 
 mod attempt;
 mod batch;
@@ -32,7 +32,7 @@ const SHRUNK: usize = 20;
 /// Of a hundred queries so many may be refused as not supported.
 const REFUSED_PERCENT_MAX: u64 = 20;
 
-/// What a run has found.
+/// The findings of a run.
 #[derive(Default)]
 struct Found {
     refused: BTreeMap<String, u64>,

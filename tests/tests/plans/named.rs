@@ -1,4 +1,4 @@
-//! Queries that went wrong once, each with what it emits before the end and by the end.
+//! Regression queries, each with its expected output before and at the end of input.
 
 use rainstorm_engine::graph::OperatorSpec;
 

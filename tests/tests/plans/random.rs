@@ -1,4 +1,4 @@
-//! Numbers that follow from a seed, the same on every machine and for ever.
+//! A seeded random number generator whose output is the same on every machine and in every release.
 
 /// SplitMix64 (Steele, Lea, Flood 2014).
 #[derive(Debug, Clone)]

@@ -1,4 +1,4 @@
-//! Makes a case that goes wrong small.
+//! Shrinks a failing case.
 
 use super::case::Case;
 use super::generate::finished;

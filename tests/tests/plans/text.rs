@@ -1,4 +1,4 @@
-//! Queries as SQL.
+//! Prints queries as SQL.
 
 use super::table::Table;
 use super::tree::{
@@ -6,7 +6,7 @@ use super::tree::{
     Question, Semi, Set, Subquery,
 };
 
-/// For whom the text is.
+/// The engine that the SQL is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dialect {
     Streaming,

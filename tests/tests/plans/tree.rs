@@ -1,4 +1,4 @@
-//! Queries as trees: what the generator makes, the text is written from and the interpreter reads.
+//! The syntax tree of a query, which is generated, printed as SQL and interpreted.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::expression::Expr;
 use super::value::Type;
 
-/// How time is cut, in milliseconds.
+/// The shape of a window, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cut {
     Tumble(i64),
@@ -16,14 +16,14 @@ pub(crate) enum Cut {
     Cumulate(i64, i64),
 }
 
-/// How time is cut, and which time.
+/// A window shape and its time attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Window {
     pub(crate) cut: Cut,
     pub(crate) processing: bool,
 }
 
-/// What a column is beside its value.
+/// The special role of a column, such as a time attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     Plain,
@@ -104,7 +104,7 @@ impl JoinKind {
     }
 }
 
-/// `lower <= left time - right time <= upper`, or `<` where strict.
+/// `lower <= left time - right time <= upper`, or `<` if strict.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Interval {
     pub(crate) left: usize,
@@ -114,7 +114,7 @@ pub(crate) struct Interval {
     pub(crate) strict: bool,
 }
 
-/// What bounds a join.
+/// The time bound of a join.
 #[derive(Debug, Clone)]
 pub(crate) enum Bound {
     /// The window of both sides is the same: start and end, left and right.
@@ -213,7 +213,7 @@ pub(crate) struct Semi {
     pub(crate) items: Vec<usize>,
 }
 
-/// The columns of the left side, and what a subquery of the right side says to each row.
+/// The columns of the left side, plus the result of a subquery over the right side for each row.
 #[derive(Debug, Clone)]
 pub(crate) struct Subquery {
     pub(crate) left: Box<Node>,
@@ -223,7 +223,7 @@ pub(crate) struct Subquery {
     pub(crate) question: Question,
 }
 
-/// Truth values come out as 1, 0 and NULL.
+/// The kind of subquery. Boolean results are 1, 0 and NULL.
 #[derive(Debug, Clone)]
 pub(crate) enum Question {
     Exists,

@@ -1,4 +1,4 @@
-//! Values and rows as the interpreter holds them.
+//! The interpreter's values and rows.
 
 use std::cmp::Ordering;
 use std::fmt::{Display, Formatter};

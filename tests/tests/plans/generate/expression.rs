@@ -1,4 +1,4 @@
-//! Scalar expressions of a type.
+//! Generates scalar expressions of a given type.
 
 use super::Generator;
 use crate::expression::Expr;

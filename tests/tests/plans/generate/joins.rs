@@ -1,4 +1,4 @@
-//! Joins.
+//! Generates joins.
 
 use super::Generator;
 use crate::expression::Expr;

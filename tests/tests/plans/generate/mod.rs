@@ -1,4 +1,4 @@
-//! Random queries: such as the planner should accept.
+//! Generates random queries that the planner should accept.
 
 mod expression;
 mod joins;

@@ -1,4 +1,4 @@
-//! Queries without a bound on time, whose rows are taken back.
+//! Generates queries without a time bound, which emit retractions.
 
 use super::Generator;
 use crate::expression::Expr;

@@ -1,4 +1,4 @@
-//! Rows that carry a window.
+//! Generates windowed queries.
 
 use super::Generator;
 use crate::expression::Expr;

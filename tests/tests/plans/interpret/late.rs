@@ -1,4 +1,4 @@
-//! Which rows come too late, and which windows are over.
+//! Determines which rows are late and which windows have closed.
 
 use super::{Interpreter, Marks, Row};
 use crate::tree::{Node, Window};

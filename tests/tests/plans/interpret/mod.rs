@@ -1,7 +1,7 @@
-//! What a query has to answer, by the plainest means: rows in vectors and nested loops.
+//! A reference interpreter that uses only vectors and nested loops.
 //!
-//! An answer has all the rows that may have been emitted, and of each whether it must have been.
-//! They differ only before the end, where SQL leaves the moment open.
+//! Its result lists every row that may have been emitted, and whether it must have been. The two
+//! differ only before the end of input, where SQL does not fix the moment of emission.
 
 mod aggregate;
 mod join;
@@ -24,7 +24,7 @@ pub(crate) struct Row {
     pub(crate) due: bool,
 }
 
-/// How far event time is, in milliseconds.
+/// The progress of event time, in milliseconds.
 #[derive(Debug, Clone, Copy)]
 struct Marks {
     /// At least.
