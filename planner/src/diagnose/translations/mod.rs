@@ -116,7 +116,7 @@ pub(super) const TRANSLATIONS: &[Translation] = &[
     reworded(
         Type,
         "rgument {} to grouping function is not in grouping columns",
-        "GROUPING takes a GROUP BY expression, not {0c}",
+        "GROUPING takes a grouping key, not {0c}",
         "",
         Expression,
     ),
