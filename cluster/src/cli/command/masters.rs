@@ -88,7 +88,7 @@ async fn list(Leader { mut client, members }: Leader, masters: &Masters) -> Resu
         write_stderr("only one of two masters votes; add a third to tolerate a failure\n");
     }
     let member = |master: &MasterStatus| members.iter().find(|it| it.uuid == text_of(&master.node));
-    let is_alive = |master: &MasterStatus| member(master).is_some_and(|it| it.is_alive());
+    let is_alive = |master: &MasterStatus| member(master).is_some_and(MemberStatus::is_alive);
     let spare = reply.masters.iter().find(|master| !master.votes && is_alive(master));
     if masters.format == Format::Table
         && reply.masters.iter().any(|master| master.votes && !is_alive(master))
@@ -145,7 +145,7 @@ async fn remove(Leader { mut client, members }: Leader, name: &str) -> Result<()
     let node = Uuid::parse_str(uuid).map_err(|_| {
         CliError::new(format!("master {name} does not exist; see `rainstorm masters`"))
     })?;
-    if found.is_some_and(|member| member.is_alive()) {
+    if found.is_some_and(MemberStatus::is_alive) {
         return Err(CliError::new(format!(
             "master {name} is running: stop it first, or it will rejoin"
         )));
@@ -193,7 +193,7 @@ async fn change<T>(mut ask: impl AsyncFnMut() -> Result<T, Status>) -> Result<()
 }
 
 async fn backup(Leader { client, members }: Leader, file: &Path, context: &Context) -> Result<()> {
-    let alive = members.into_iter().filter(|member| member.is_alive());
+    let alive = members.into_iter().filter(MemberStatus::is_alive);
     let addresses: Vec<_> = alive.map(|member| member.address).collect();
     let (caller, clock) =
         (Caller::of_command(context.key.clone()), Arc::new(SystemClock) as ClockRef);
