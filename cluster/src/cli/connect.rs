@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rainstorm_base::data_directory::{DataDirectory, Owner};
 use rainstorm_base::time::{Clock as _, SystemClock};
-use rainstorm_net::deadline::{Connection, limited};
+use rainstorm_net::deadline::{Connection, with_deadlines};
 use rainstorm_net::dial::{self, Caller};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 use rainstorm_net::route::{Route, leader_of};
@@ -213,18 +213,18 @@ pub(crate) async fn connect_running(target: &Target, context: &Context) -> Resul
 pub(crate) async fn route(addresses: &str, context: &Context) -> Result<Route> {
     let (channel, leader, members) = find_leader(addresses.to_owned(), context).await?;
     let masters: Vec<_> = masters(&members).map(|master| master.address.clone()).collect();
-    let caller = Caller::of_command(context.key.clone());
+    let caller = Caller::for_client(context.key.clone());
     if masters.len() < 2 {
-        return Ok(Route::of(&leader, channel, caller));
+        return Ok(Route::with_connection(&leader, channel, caller));
     }
-    let route = Route::to_one_of(masters, caller, &leader);
+    let route = Route::to_masters(masters, caller, &leader);
     route.map_err(|error| CliError::failed(format!("cannot reach {leader}"), &error))
 }
 
 /// Fills in each member's administrative state, which only the leader knows. The states stay empty
 /// if the leader does not respond in time.
 pub(crate) async fn add_admin_states(members: &mut [MemberStatus], context: &Context) {
-    let caller = Caller::of_command(context.key.clone());
+    let caller = Caller::for_client(context.key.clone());
     let leader = leader_of(members).and_then(|it| dial::connection(&it.address, &caller).ok());
     let Some(leader) = leader else { return };
     let mut client = ClientClient::new(leader);
@@ -298,11 +298,11 @@ pub(crate) fn check_address(address: &str) -> Result<()> {
 
 async fn open_channel(address: &str, context: &Context) -> Result<Connection> {
     check_address(address)?;
-    let endpoint = dial::endpoint(address, &Caller::of_command(context.key.clone()))
+    let endpoint = dial::endpoint(address, &Caller::for_client(context.key.clone()))
         .map_err(|_| CliError::new(format!("invalid address '{address}': expected HOST:PORT")))?;
-    endpoint.connect().await.map(limited).map_err(|error| {
+    endpoint.connect().await.map(with_deadlines).map_err(|error| {
         let message = format!("cannot reach a node at {address}");
-        match dial::key_trouble(&error) {
+        match dial::key_mismatch(&error) {
             Some(trouble) => CliError::new(format!("{message}: {trouble}")),
             None => CliError::failed(message, &error),
         }

@@ -5,7 +5,7 @@ use std::io;
 use std::process::ExitCode;
 
 use rainstorm_base::data_directory::IdentityError;
-use rainstorm_net::dial::key_trouble;
+use rainstorm_net::dial::key_mismatch;
 use rainstorm_sdfs::FsError;
 use tonic::Status;
 
@@ -64,7 +64,7 @@ impl CliError {
 
     /// Converts the error status of a call to a master.
     pub(crate) fn status(status: &Status) -> Self {
-        if let Some(trouble) = key_trouble(status) {
+        if let Some(trouble) = key_mismatch(status) {
             return Self::new(format!("cannot connect to the master: {trouble}"));
         }
         match status.code() {

@@ -20,7 +20,7 @@ pub(crate) async fn init(path: &Path) -> Result<()> {
         return Err(refused(path, &format!("already belongs to cluster {cluster_id}")));
     }
     let log = found_cluster(&mut data, &config).map_err(|error| CliError::from_error(&error))?;
-    Sdfs::start(config, log).await?.begin_first_epoch().await?;
+    Sdfs::start(config, log).await?.initialize_layout().await?;
     let cluster_id = data.identity().cluster_id.expect("it has just been made");
     write_results(format!("cluster {cluster_id}\n").as_bytes())
 }

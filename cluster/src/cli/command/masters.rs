@@ -196,7 +196,7 @@ async fn backup(Leader { client, members }: Leader, file: &Path, context: &Conte
     let alive = members.into_iter().filter(MemberStatus::is_alive);
     let addresses: Vec<_> = alive.map(|member| member.address).collect();
     let (caller, clock) =
-        (Caller::of_command(context.key.clone()), Arc::new(SystemClock) as ClockRef);
+        (Caller::for_client(context.key.clone()), Arc::new(SystemClock) as ClockRef);
     let cluster = find_cluster(&addresses, None, &caller, &clock).await;
     let cluster = cluster.map_err(|(node, reason)| {
         CliError::new(format!("cannot get the cluster id from {node}: {reason}"))

@@ -18,9 +18,9 @@ use rainstorm_proto::chunks::{
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::masters::{DecommissionRequest, EpochRequest, LocateRequest};
 use rainstorm_proto::membership::MemberStatus;
-use rainstorm_sdfs::ring::epoch::{Epoch, State};
+use rainstorm_sdfs::ring::layout::{RingLayout, State};
 use rainstorm_sdfs::ring::placement::Placement;
-use rainstorm_sdfs::{ChunkId, epoch_from_wire};
+use rainstorm_sdfs::{ChunkId, layout_from_wire};
 use uuid::Uuid;
 
 use crate::cli::args::{Decommission, FsTarget, Ring, Target};
@@ -47,7 +47,7 @@ pub(super) struct RingView {
     leader: ChunksClient<Connection>,
     masters: MastersClient<Connection>,
     members: Vec<MemberStatus>,
-    epoch: Epoch,
+    layout: RingLayout,
     caller: Caller,
 }
 
@@ -56,12 +56,12 @@ impl RingView {
         let (channel, members) = connect_leader(target, context).await?;
         let leader = ChunksClient::new(channel.clone());
         let mut masters = MastersClient::new(channel);
-        let epoch = masters.epoch(EpochRequest {}).await;
-        let epoch = epoch.map_err(|status| CliError::status(&status))?.into_inner();
-        let epoch = epoch_from_wire(epoch)
+        let layout = masters.epoch(EpochRequest {}).await;
+        let layout = layout.map_err(|status| CliError::status(&status))?.into_inner();
+        let layout = layout_from_wire(layout)
             .ok_or_else(|| CliError::new("the master sent a malformed ring layout".to_owned()))?;
-        let caller = Caller::of_command(context.key.clone());
-        Ok(Self { leader, masters, members, epoch, caller })
+        let caller = Caller::for_client(context.key.clone());
+        Ok(Self { leader, masters, members, layout, caller })
     }
 
     fn member(&self, node: Uuid) -> Option<&MemberStatus> {
@@ -75,7 +75,7 @@ impl RingView {
     /// Finds a node by its name or UUID.
     fn node(&self, text: &str) -> Result<Uuid> {
         let is_meant = |node: &&Uuid| self.name(**node) == text || node.to_string() == text;
-        let found: Vec<Uuid> = self.epoch.nodes.keys().filter(is_meant).copied().collect();
+        let found: Vec<Uuid> = self.layout.nodes.keys().filter(is_meant).copied().collect();
         match found[..] {
             [node] => Ok(node),
             [] => Err(CliError::new(format!(
@@ -99,8 +99,8 @@ impl RingView {
 
     /// Returns the number of replicas that each chunk should have.
     pub(super) fn copies(&self) -> usize {
-        let active = self.epoch.nodes.values().filter(|node| node.owns());
-        self.epoch.replicas.min(active.count())
+        let active = self.layout.nodes.values().filter(|node| node.owns());
+        self.layout.replicas.min(active.count())
     }
 
     /// Returns a file's chunks. A file that is stored inline on the masters has none.
@@ -123,7 +123,7 @@ pub(crate) async fn ring(ring: &Ring, context: &Context) -> Result<()> {
     let mut operation = context.interrupt.begin();
     let work = async {
         let view = RingView::of(&ring.target, context).await?;
-        let nodes = view.epoch.nodes.keys();
+        let nodes = view.layout.nodes.keys();
         let stats = futures::future::join_all(nodes.map(|node| view.storage_stats(*node))).await;
         let rows = table(&view, &stats);
         let rows = rows.map_err(|error| CliError::failed("cannot show the ring", &error))?;
@@ -134,8 +134,8 @@ pub(crate) async fn ring(ring: &Ring, context: &Context) -> Result<()> {
 
 /// Returns a row for each node.
 fn table(view: &RingView, stats: &[Option<DescribeReply>]) -> Result<RecordBatch, ArrowError> {
-    let shares = Placement::new(&view.epoch).shares();
-    let nodes = || view.epoch.nodes.iter();
+    let shares = Placement::new(&view.layout).shares();
+    let nodes = || view.layout.nodes.iter();
     let names = nodes().map(|(node, _)| view.name(*node));
     let member_state = |uuid| view.member(uuid).map_or("gone", |member| &*member.state);
     let is_alive = |uuid| view.member(uuid).is_some_and(MemberStatus::is_alive);
@@ -193,7 +193,7 @@ pub(super) async fn statistics(
     context: &Context,
 ) -> Result<()> {
     let view = RingView::of(&target.into(), context).await?;
-    let mut nodes: Vec<Uuid> = view.epoch.nodes.keys().copied().collect();
+    let mut nodes: Vec<Uuid> = view.layout.nodes.keys().copied().collect();
     nodes.sort_by_key(|node| view.name(*node));
     let stats = futures::future::join_all(nodes.iter().map(|node| view.storage_stats(*node))).await;
     let names = StringArray::from_iter_values(nodes.iter().map(|node| view.name(*node)));
@@ -225,7 +225,7 @@ pub(crate) async fn locate(path: &str, target: &FsTarget, context: &Context) -> 
         let found = view.leader.find(FindRequest { key }).await;
         hops.push(found.ok().map(|found| u64::from(found.into_inner().hops)));
     }
-    let placement = Placement::new(&view.epoch);
+    let placement = Placement::new(&view.layout);
     let owners = |chunk: &HeldChunk| {
         ChunkId::from_slice(&chunk.hash).map_or_else(Vec::new, |id| placement.owners(id.key()))
     };
@@ -265,7 +265,7 @@ pub(super) async fn intact_chunks(
     chunks: &[HeldChunk],
 ) -> BTreeMap<Uuid, Vec<Bytes>> {
     let mut intact = BTreeMap::new();
-    for node in view.epoch.nodes.keys() {
+    for node in view.layout.nodes.keys() {
         let Some(mut client) = view.client(*node) else { continue };
         let mut found = Vec::new();
         for some in chunks.chunks(VERIFY_BATCH_CHUNKS) {
@@ -326,7 +326,7 @@ async fn dismiss(view: &RingView, node: Uuid) -> Option<()> {
 
 /// Reports the nodes that cannot accept the chunks of the `leaving` node.
 async fn report_blockers(view: &RingView, leaving: Uuid) {
-    for (node, _) in view.epoch.nodes.iter().filter(|(node, it)| **node != leaving && it.owns()) {
+    for (node, _) in view.layout.nodes.iter().filter(|(node, it)| **node != leaving && it.owns()) {
         let reason = match view.storage_stats(*node).await {
             None => "is not responding",
             Some(DescribeReply { available_bytes, total_bytes, .. })

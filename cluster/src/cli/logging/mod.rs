@@ -28,9 +28,9 @@ pub(super) fn init() {
         .with_filter(shown);
     let logged =
         Targets::new().with_default(LevelFilter::INFO).with_target("rainstorm", LevelFilter::DEBUG);
-    let to_log = Capture::new(Queue::of_process(), SystemClock::now_us).with_filter(logged);
+    let to_log = Capture::new(Queue::global(), SystemClock::now_us).with_filter(logged);
     // A program that embeds this one may have installed its own subscriber.
     if tracing_subscriber::registry().with(to_stderr).with(to_log).try_init().is_ok() {
-        log_panics(Queue::of_process(), SystemClock::now_us);
+        log_panics(Queue::global(), SystemClock::now_us);
     }
 }

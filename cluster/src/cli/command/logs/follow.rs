@@ -140,7 +140,7 @@ impl Follower {
                 None if member.is_gone() => continue,
                 None => u64::try_from(self.since_us).unwrap_or(0),
             };
-            match self.sources.go_on(&member, next).await {
+            match self.sources.resume(&member, next).await {
                 Some(source) => self.add(source, next),
                 None if member.is_gone() => printer.trouble(&member.name, "the node is gone"),
                 None => {}

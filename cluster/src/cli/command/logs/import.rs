@@ -49,7 +49,7 @@ pub(super) async fn import(arguments: &Import, context: &Context) -> Result<()> 
 
 async fn import_all(arguments: &Import, context: &Context) -> Result<()> {
     let node = choose(arguments, list(&arguments.target, context).await?)?;
-    let connection = connection(&node.address, &Caller::of_command(context.key.clone()));
+    let connection = connection(&node.address, &Caller::for_client(context.key.clone()));
     let connection = connection.map_err(|error| CliError::failed("cannot reach a node", &error))?;
     let mut client = LogsClient::new(connection);
     for file in &arguments.files {

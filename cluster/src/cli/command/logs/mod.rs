@@ -12,8 +12,8 @@ use object_store::ObjectStore;
 use rainstorm_base::data_directory::FILES_DIRECTORY;
 use rainstorm_base::time::SystemClock;
 use rainstorm_logs as logs;
-use rainstorm_logs::distributed::{Begun, Merge, Merged, Sources, check, level_to_wire};
-use rainstorm_logs::{AtRest, Found};
+use rainstorm_logs::distributed::{Merge, Merged, Sources, StartedSearch, check, level_to_wire};
+use rainstorm_logs::{Found, OfflineLog};
 use rainstorm_net::dial::Caller;
 use rainstorm_proto::logs::SearchRequest;
 use rainstorm_proto::membership::{ListRequest, MemberStatus};
@@ -118,11 +118,11 @@ async fn search_offline(
         _ => uuid::Uuid::nil(),
     };
     let failed = |error| CliError::io(format!("cannot read the log in {}", data.display()), error);
-    let log = AtRest::open(&data.join(logs::DIRECTORY)).map_err(failed)?;
+    let log = OfflineLog::open(&data.join(logs::DIRECTORY)).map_err(failed)?;
     let (caller, nodes) = (Caller::default(), arguments.node.clone());
     let store = files.as_ref().map(Files::store);
     let sources = Sources { caller, files: store, request, nodes, from: BTreeMap::new() };
-    let begun = sources.at_rest(uuid, log).await.map_err(CliError::new)?;
+    let begun = sources.offline(uuid, log).await.map_err(CliError::new)?;
     printer.merge(&mut Merge::new(begun)).await
 }
 
@@ -137,10 +137,10 @@ async fn search_cluster(
     let mut members = list(&arguments.target, context).await?;
     let files = route(&addresses(&members, true), context).await.ok().map(RemoteStore::new);
     let files = files.map(|files| Arc::new(files) as Arc<dyn ObjectStore>);
-    let caller = Caller::of_command(context.key.clone());
+    let caller = Caller::for_client(context.key.clone());
     let sources =
         Sources { caller, files, request, nodes: arguments.node.clone(), from: BTreeMap::new() };
-    let Begun { sources: begun, troubles, gone, lost } = sources.begin(&members).await;
+    let StartedSearch { sources: begun, troubles, gone, lost } = sources.begin(&members).await;
     if begun.is_empty() && troubles.is_empty() && lost.is_empty() && !arguments.node.is_empty() {
         let names: Vec<_> = members.iter().map(|member| &*member.name).collect();
         let (wanted, names) = (arguments.node.join(", "), names.join(", "));
