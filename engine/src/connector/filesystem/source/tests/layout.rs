@@ -45,7 +45,7 @@ async fn a_first_line_that_does_not_fit_is_told_with_what_it_may_be() {
     );
     assert_eq!(
         csv_error("\n1,x,2\n", "a INT, b STRING").await,
-        format!("/t/x.csv:2: expected 2 fields, found 3{others}, a, b")
+        format!("/t/x.csv:2: expected 2 fields, found 3{others} a, b")
     );
     assert_eq!(csv_error("1,x\ny,2\n", "a INT, b INT").await.matches(others).count(), 1);
     let second = csv_error("1,2\ny,2\n", "a INT, b INT").await;
